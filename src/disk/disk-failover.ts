@@ -29,13 +29,18 @@
  *   63.0 s  A receives writes again, and fetches those that it missed.
  *   66.0 s  A is ready, and B hands the primary role back without a client error.
  */
+
 import { stableAfterFor } from '../../gossip/index.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
+import type { MeshMembers } from '../mesh/membership/members.ts'
+import type { PeerStatuses } from '../mesh/membership/peer-status.ts'
+import type { SlotRoles } from '../mesh/replication/roles/slot-roles.ts'
 import { NO_PRIMARY } from '../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../mesh/services/event-log.ts'
-import type { MeshServices } from '../mesh/services/services.ts'
 import { hasMajority } from '../raft/majority.ts'
 import type { DiskCondition } from '../redis/session/disk.ts'
+import type { NodeState } from '../redis/session/node-state.ts'
+import type { MeshClock } from '../runtime/scheduling/clock.ts'
 import { Probation } from '../runtime/scheduling/probation.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'
@@ -47,8 +52,13 @@ import {
   WITHDRAWN,
 } from './participation.ts'
 
-export interface DiskFailoverDeps
-  extends Pick<MeshServices, 'clock' | 'members' | 'node' | 'peerStatuses' | 'roles' | 'selfId'> {
+export interface DiskFailoverDeps {
+  readonly clock: MeshClock
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly eventLog: MeshEventLog
   /** Numbers of slots: those of which this node has no complete copy, and those in which it lags. */
   readonly copies: { readonly missingCount: number; readonly laggingCount: number }

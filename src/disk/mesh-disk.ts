@@ -6,9 +6,11 @@
  * blocks the later frames on its link, which to the protocols looks like a slow network. Replicated writes are not held, so that
  * all owners sync in parallel, and their acknowledgments wait outside the link.
  */
-import type { MeshServices } from '../mesh/services/services.ts'
+
+import type { MeshSettings } from '../mesh/membership/settings.ts'
 import type { Catalog } from '../redis/scripting/catalog.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
+import type { Pool } from '../transport/pool.ts'
 import { DiskFailure } from './data-directory.ts'
 import type { Disk } from './disk.ts'
 import { DiskFailover, type DiskFailoverDeps } from './disk-failover.ts'
@@ -18,11 +20,13 @@ import type { Holder } from './roster.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 import { SyncMark } from './sync-mark.ts'
 
-export interface MeshDiskDeps
-  extends DiskFailoverDeps,
-    Pick<MeshServices, 'pool' | 'settings' | 'soon' | 'wake'> {
+export interface MeshDiskDeps extends DiskFailoverDeps {
+  readonly pool: Pool
+  readonly settings: MeshSettings
   readonly busAddress: string
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
+  soon(run: () => void): void
+  wake(): void
 }
 
 /** How long a node whose address has changed probes its previous address. */

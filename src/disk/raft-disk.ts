@@ -19,22 +19,33 @@
  * EXAMPLE. A, B and C lose power, and C does not return. A and B load their files, dial each other, and are the same members as
  * before. Two seconds later they elect the one with the better log. C stays a voter until it returns, is replaced, or is forgotten.
  */
+
+import type { Membership } from '../../gossip/index.ts'
 import { NO_MESH_ID } from '../../gossip/index.ts'
+import type { MeshMembers } from '../mesh/membership/members.ts'
 import type { ShardHost } from '../mesh/replication/shard-host.ts'
 import { ALL_SLOTS } from '../mesh/replication/shard-map.ts'
 import type { MeshEventLog } from '../mesh/services/event-log.ts'
-import type { MeshServices } from '../mesh/services/services.ts'
 import { EMPTY_LINEAGE } from '../raft/lineage.ts'
 import { nodeOf } from '../raft/member.ts'
-import type { EffectRoute } from '../store/effects/effect-log.ts'
+import type { NodeState } from '../redis/session/node-state.ts'
+import type { MeshClock } from '../runtime/scheduling/clock.ts'
+import type { EffectLog, EffectRoute } from '../store/effects/effect-log.ts'
+import type { Pool } from '../transport/pool.ts'
 import type { Disk } from './disk.ts'
 import { EntryJournal } from './entry-journal.ts'
 import { MemberSection } from './member-section.ts'
 import { HOLDERS_MAX, holdersIn, type Roster, storedStateOf, toGossipState } from './roster.ts'
 import { ShardSection } from './shard-section.ts'
 
-export interface RaftDiskDeps
-  extends Pick<MeshServices, 'clock' | 'effects' | 'members' | 'membership' | 'node' | 'pool' | 'selfId'> {
+export interface RaftDiskDeps {
+  readonly clock: MeshClock
+  readonly effects: EffectLog
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly selfId: string
   readonly eventLog: MeshEventLog
   readonly host: ShardHost
 }

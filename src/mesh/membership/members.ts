@@ -53,33 +53,37 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   readonly onError: OnError
 }
 
+/** What membership needs to know of this node's shards. `MeshReplication` provides it. */
+export interface LocalShards {
+  readonly modeSwitch: { readonly epoch: number; follow(epoch: number): void }
+  /** True if no slot of this node is pending or being copied. */
+  readonly isSettled: boolean
+  /** The number of slots that this node has yet to hand over. */
+  readonly migratingCount: number
+  /** The number of slots that this node has handed over, but not yet deleted. */
+  readonly droppingCount: number
+  /** True if this node is a member of a shard, or has a link to one. */
+  readonly reachesMember: boolean
+  /** True if this node is the primary, and can commit. */
+  readonly leadsMajority: boolean
+  /** The nodes of the voters and learners, each once. */
+  readonly memberIds: readonly string[]
+  /** What forgetting this node would give up. */
+  forgettingOf(id: string): Forgetting
+  /** Returns false if no shard knew the node. */
+  forget(forgetting: Forgetting): boolean
+  forgetMesh(): void
+}
+
 /** Calls from membership to the components that are built on it. None is made before gossip starts. */
 export interface MembersCallbacks {
-  epoch(): number
-  /** True if no slot of this node is pending or being copied. */
-  isSettled(): boolean
-  /** The number of slots that this node has yet to hand over. */
-  migratingCount(): number
-  /** The number of slots that this node has handed over, but not yet deleted. */
-  droppingCount(): number
+  shards(): LocalShards
   owesReplies(): boolean
-  /** True if this node is a member of a shard, or has a link to one. */
-  reachesMember(): boolean
-  /** True if this node is the primary, and can commit. */
-  leadsMajority(): boolean
   /** True if requests to this node succeed for all keys. */
   areAllSlotsAvailable(): boolean
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   verifyMesh(meshId: number, address: Address): JoinVerdict
-  /** What forgetting this node would give up. */
-  forgettingOf(id: string): Forgetting
-  /** Returns false if no shard knew the node. */
-  onForget(forgetting: Forgetting): boolean
-  /** The nodes of the voters and learners, each once. */
-  shardMemberIds(): readonly string[]
-  /** On an edge node: receives the epoch of the latest member list. */
-  onListedEpoch(epoch: number): void
   /** Called before the placement is recomputed. May advance the epoch. */
   beforePlacement(): void
   /** Called just before a different placement takes effect. */
@@ -88,7 +92,6 @@ export interface MembersCallbacks {
   onMembers(canDialChanged: boolean): void
   /** Called when a peer is permanently evicted, to drop all state kept for it. */
   onGone(id: string): void
-  onSelfRemoved(): void
   onSettingsChanged(replicationFactor: number, mode: PlacementMode): void
   onSettingsMismatch(name: string, directives: readonly string[]): void
   forgetMesh(): void
@@ -103,7 +106,7 @@ export interface Forgetting {
   readonly keepsNode: boolean
 }
 
-export interface MembersDeps extends MembersCallbacks {
+export interface MembersDeps {
   readonly handlers: Verbs
   readonly node: NodeState
   wake(): void
@@ -140,6 +143,7 @@ export class MeshMembers {
   readonly #settings: MeshSettings
   #ownPossibleLoss = { wallMs: 0, isShared: true }
   readonly #deps: MembersDeps
+  readonly #callbacks: MembersCallbacks
   readonly #ports: MembersPorts
   /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
   readonly #peerConfigHashes = new Map<string, string>()
@@ -150,10 +154,11 @@ export class MeshMembers {
   /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
   #edgeMemberList: MemberList | undefined
 
-  constructor(deps: MembersDeps, ports: MembersPorts) {
+  constructor(deps: MembersDeps, callbacks: MembersCallbacks, ports: MembersPorts) {
     const { busAddress: address, handlers, node, settings } = deps
     const { idleMode, pause } = node
     this.#deps = deps
+    this.#callbacks = callbacks
     this.#ports = ports
     this.#settings = settings
     const { id, membership, roles } = settings
@@ -173,10 +178,10 @@ export class MeshMembers {
         needsAllSeeds: settings.needsAllSeeds,
         settings: bootstrapSettings(settings),
         holdsData: () => node.space.keyCount.some((count) => count > 0) || node.scripting.libraries.count > 0,
-        isMeshAlive: deps.reachesMember,
-        leadsMesh: deps.leadsMajority,
+        isMeshAlive: () => callbacks.shards().reachesMember,
+        leadsMesh: () => callbacks.shards().leadsMajority,
         isBusy: () => pause.isOn,
-        verifyMesh: deps.verifyMesh,
+        verifyMesh: callbacks.verifyMesh,
         seedless: () =>
           [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
             isAlive && nodeMeta.isSeedless ? record.address : [],
@@ -213,7 +218,7 @@ export class MeshMembers {
   }
 
   #decommissionPorts(): DecommissionPorts {
-    const deps = this.#deps
+    const { owesReplies, shards } = this.#callbacks
     return {
       monotonicMs: this.#ports.monotonicMs,
       // A node that gossip has removed may still be a voter.
@@ -222,9 +227,9 @@ export class MeshMembers {
       canReset: () => this.isUp || this.membership.detachment !== undefined,
       exit: () => this.membership.completeLeave(),
       isOwner: () => this.placement.numberOf(this.#settings.id) >= 0,
-      pendingCount: () => deps.migratingCount(),
-      droppingCount: () => deps.droppingCount(),
-      owesReplies: () => deps.owesReplies(),
+      pendingCount: () => shards().migratingCount,
+      droppingCount: () => shards().droppingCount,
+      owesReplies,
     }
   }
 
@@ -233,7 +238,7 @@ export class MeshMembers {
   }
 
   get epoch(): number {
-    return this.#deps.epoch()
+    return this.#callbacks.shards().modeSwitch.epoch
   }
 
   get replicationFactor(): number {
@@ -344,7 +349,7 @@ export class MeshMembers {
     if (step === 0 || agreement.leaderId !== this.#settings.id) return
     const isSeen = agreement.state.seen.size === agreement.state.members.size
     const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
-    if (isSeen && areReady && this.#deps.isSettled())
+    if (isSeen && areReady && this.#callbacks.shards().isSettled)
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
@@ -354,7 +359,7 @@ export class MeshMembers {
    */
   get listed(): ReadonlyMap<string, StateMember> {
     if (this.#isAgreedMember) return this.agreed
-    return this.isDowned && this.#deps.areAllSlotsAvailable() ? this.#lastAsMember : NO_MEMBERS
+    return this.isDowned && this.#callbacks.areAllSlotsAvailable() ? this.#lastAsMember : NO_MEMBERS
   }
 
   get #isAgreedMember(): boolean {
@@ -373,7 +378,7 @@ export class MeshMembers {
   }
 
   #runningShardMembersBesides(members: ReadonlyMap<string, StateMember>): StateMember[] {
-    return this.#deps.shardMemberIds().flatMap((id) => {
+    return this.#callbacks.shards().memberIds.flatMap((id) => {
       const peer = this.peerStatuses.get(id)
       if (members.has(id) || !peer?.isAlive) return []
       const { address, generation, roles } = peer.record
@@ -384,7 +389,7 @@ export class MeshMembers {
   /** Returns the member list to send to edge nodes. */
   listMembers(): ListedMember[] {
     const { listed, membership, peerStatuses } = this
-    if (listed.size === 0 || this.#deps.hasMeshConflict()) return []
+    if (listed.size === 0 || this.#callbacks.hasMeshConflict()) return []
     return [...listed.values(), ...this.unadmitted].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
@@ -406,7 +411,7 @@ export class MeshMembers {
     if (this.membership.isRunning) assertionFailed('A data node must learn of members only through gossip.')
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#edgeMemberList = list
-    this.#deps.onListedEpoch(list.epoch)
+    this.#callbacks.shards().modeSwitch.follow(list.epoch)
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
     this.onAgreed()
   }
@@ -415,15 +420,15 @@ export class MeshMembers {
    * Declares a node permanently gone: the operator accepts losing any data that only it had. Returns false if the node
    * is unknown.
    */
-  forget(id: string, forgetting = this.#deps.forgettingOf(id)): boolean {
-    const wasKnown = this.#deps.onForget(forgetting)
+  forget(id: string, forgetting = this.#callbacks.shards().forgettingOf(id)): boolean {
+    const wasKnown = this.#callbacks.shards().forget(forgetting)
     return forgetting.keepsNode || this.membership.forget(id) || wasKnown
   }
 
   #onEvicted(id: string): void {
     this.peerStatuses.forget(id)
     this.#peerConfigHashes.delete(id)
-    this.#deps.onGone(id)
+    this.#callbacks.onGone(id)
   }
 
   get isUp(): boolean {
@@ -483,7 +488,7 @@ export class MeshMembers {
     for (const { id, isAlive, isLost, record } of this.peerStatuses.all()) {
       if (!isAlive || !isLost || this.membership.generation.swim.get(id) !== undefined) continue
       this.peerStatuses.onGossip(record, false)
-      this.#deps.onMembers(false)
+      this.#callbacks.onMembers(false)
     }
   }
 
@@ -499,7 +504,7 @@ export class MeshMembers {
     if (this.isReady || this.hasResigned || this.hasSteppedDown) return
     this.isReady = true
     if (this.#edgeMemberList === undefined) this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onMembers(false)
+    this.#callbacks.onMembers(false)
   }
 
   /** True for a member that the placement does not need. It has nothing to catch up with. */
@@ -512,7 +517,7 @@ export class MeshMembers {
     if (!this.isReady) return
     this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onMembers(false)
+    this.#callbacks.onMembers(false)
   }
 
   /** Steps down before a shutdown that moves no data. This node remains an owner, but other owners become the primaries. */
@@ -520,7 +525,7 @@ export class MeshMembers {
     this.hasResigned = true
     this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onMembers(false)
+    this.#callbacks.onMembers(false)
   }
 
   /** True while a bad disk keeps this node from being ready. */
@@ -532,7 +537,7 @@ export class MeshMembers {
   announceSlow(isSlow: boolean): void {
     this.peerStatuses.isLocalSlow = isSlow
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onMembers(false)
+    this.#callbacks.onMembers(false)
   }
 
   /** Announces the status of this node's disk, and whether the node has stepped down because of it. */
@@ -540,7 +545,7 @@ export class MeshMembers {
     this.peerStatuses.localDisk = status
     if (this.hasSteppedDown) this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onMembers(false)
+    this.#callbacks.onMembers(false)
   }
 
   /** The address `host:port` at which clients reach the node. */
@@ -611,7 +616,7 @@ export class MeshMembers {
       return
     this.#peerConfigHashes.set(id, configHashes)
     const directives = differingDirectives(this.#settings.configHashes, configHashes)
-    if (directives.length > 0) this.#deps.onSettingsMismatch(name || id, directives)
+    if (directives.length > 0) this.#callbacks.onSettingsMismatch(name || id, directives)
   }
 
   #onGossip(event: GossipEvent): void {
@@ -624,16 +629,16 @@ export class MeshMembers {
       case 'peer_updated':
         this.peerStatuses.onGossip(event.record!, true)
         this.#compareSettings(event.id)
-        return this.#deps.onMembers(true)
+        return this.#callbacks.onMembers(true)
       case 'peer_suspect':
       case 'peer_dead':
       case 'peer_left':
         if (event.record !== undefined)
           this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
-        return this.#deps.onMembers(false)
+        return this.#callbacks.onMembers(false)
       case 'peer_evicted':
         this.#onEvicted(event.id)
-        return this.#deps.onMembers(true)
+        return this.#callbacks.onMembers(true)
       case 'member_up':
       case 'member_left':
       case 'member_downed':
@@ -642,14 +647,14 @@ export class MeshMembers {
       case 'member_forgotten':
         return this.onAgreed()
       case 'settings_changed':
-        this.#deps.onSettingsChanged(this.replicationFactor, this.placementMode)
+        this.#callbacks.onSettingsChanged(this.replicationFactor, this.placementMode)
         return this.onAgreed()
       case 'mesh_changed':
         return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
       case 'self_removed':
         this.isReady = false
-        this.#deps.onSelfRemoved()
+        this.#onSelfRemoved()
         return this.onAgreed()
       case 'self_detached':
         return this.#onDetached()
@@ -661,10 +666,15 @@ export class MeshMembers {
     }
   }
 
+  /** Only a reset has handed the data over. A node that was removed or forgotten may have the last copy. */
+  #onSelfRemoved(): void {
+    if (this.membership.detachment === 'reset') this.#callbacks.shards().forgetMesh()
+  }
+
   #onDetached(): void {
     this.isReady = false
     this.decommission.onDetached()
-    this.#deps.onSelfRemoved()
+    this.#onSelfRemoved()
     for (const { id } of [...this.peerStatuses.all()]) this.#onEvicted(id)
     this.onAgreed()
   }
@@ -675,7 +685,7 @@ export class MeshMembers {
       if (this.membership.generation.swim.get(id) === undefined) this.#onEvicted(id)
     this.onAgreed()
     this.#deps.pool.closeLinks()
-    this.#deps.forgetMesh()
+    this.#callbacks.forgetMesh()
   }
 
   #placementOf(isSinglePrimary = this.#hasUniformOwners): Placement {
@@ -702,11 +712,11 @@ export class MeshMembers {
   /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
   onAgreed(): void {
     this.groups.onMembers(this.agreed.values())
-    this.#deps.beforePlacement()
+    this.#callbacks.beforePlacement()
     const previous = this.placement
     const placement = this.#placementOf()
     if (placement.fingerprint !== previous.fingerprint) {
-      this.#deps.onPlacement(previous, placement)
+      this.#callbacks.onPlacement(previous, placement)
       if (this.placement !== previous)
         assertionFailed(
           'A listener must not change the placement, which would be overwritten by an older one.',
@@ -714,7 +724,7 @@ export class MeshMembers {
       this.placement = placement
     }
     if (this.ownsNoSlots) this.becomeReady()
-    this.#deps.onMembers(true)
+    this.#callbacks.onMembers(true)
   }
 }
 

@@ -7,13 +7,15 @@ import { comparePositions } from '../../raft/log/position.ts'
 import type { Shard } from '../../raft/shard.ts'
 import type { SlotSet } from '../../raft/slot-set.ts'
 import type { MeshMembers } from '../membership/members.ts'
-import type { MeshContext } from './context.ts'
 import { DesiredShards } from './members/desired-shards.ts'
 import { hasReadableCopy } from './reads/replica-view.ts'
+import type { SlotRoles } from './roles/slot-roles.ts'
 import { ELSEWHERE, PENDING, SERVING } from './roles/slot-roles.ts'
 import { ALL_SLOTS, type ShardMap } from './shard-map.ts'
 
-export interface LocalCopiesDeps extends Pick<MeshContext, 'roles' | 'selfId'> {
+export interface LocalCopiesDeps {
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly members: MeshMembers
   readonly shards: ShardMap
 }

@@ -15,6 +15,7 @@ import type { Shard } from '../../raft/shard.ts'
 import type { SlotSet } from '../../raft/slot-set.ts'
 import type { Hint, HistoryConflict } from '../../redis/session/mesh-interface.ts'
 import type { Rollback } from '../../redis/session/scripting.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { FrameContexts } from '../../transport/frame-contexts.ts'
 import type { Link } from '../../transport/link.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -25,6 +26,7 @@ import { HeldLeases } from './leases/held-leases.ts'
 import { LocalCopies } from './local-copies.ts'
 import type { Envelope } from './members/member-links.ts'
 import { ModeSwitch } from './members/mode-switch.ts'
+import type { PeerPort } from './peer-port.ts'
 import { PrimaryLease } from './reads/primary-lease.ts'
 import { ReadRounds } from './reads/read-rounds.ts'
 import { ReplicaView } from './reads/replica-view.ts'
@@ -44,7 +46,12 @@ import { PrimaryExpiry } from './writes/primary-expiry.ts'
 import { ReplicationOffsets } from './writes/replication-offsets.ts'
 import { ShardRollback } from './writes/script-rollback.ts'
 
-export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {}
+export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {
+  readonly pauses: PauseDetector
+  readonly peers: PeerPort
+  /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
+  isPeerAlive(peerId: string): boolean
+}
 
 /** Calls to the components that are built on replication. None is made during construction. */
 export interface ReplicationListeners
@@ -112,60 +119,107 @@ export class MeshReplication {
   #partnerIds: ReadonlySet<string> = new Set()
 
   constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
-    const { handlers, members, node, pool, selfId } = deps
+    const { clock, handlers, members, node, pauses, peers, pool } = deps
+    const { roles, selfId, space, tombstones, wake } = deps
     this.#deps = deps
     this.#listeners = listeners
     const host = (this.host = new ShardHost(deps, this.#hostListeners()))
     const logWriter = (this.logWriter = host.writer)
     const { shards } = host
-    const isMember = (nodeId: string): boolean => members.agreed.has(nodeId)
     const notices = (this.#notices = new PrimaryNotices({
-      ...deps,
+      clock,
+      handlers,
+      wake,
       shards,
       isOutdated: (shardId, index) => this.receipts.isOutdated(shardId, index),
       onNotice: () => this.#roleTracker.update('all'),
     }))
-    this.#roleTracker = new RoleTracker({ ...deps, host, notices }, this.#roleListeners())
-    this.localCopies = new LocalCopies({ ...deps, shards })
+    this.#roleTracker = new RoleTracker(
+      { clock, members, pool, roles, selfId, wake, host, notices },
+      this.#roleListeners(),
+    )
+    this.localCopies = new LocalCopies({ members, roles, selfId, shards })
     this.modeSwitch = new ModeSwitch(members, shards)
     const view = (this.replicaView = new ReplicaView(selfId, host, this.#roleTracker))
     const linkedMember = host.links.memberAt
     this.readRounds = new ReadRounds({
-      ...deps,
+      node,
+      wake,
       shards,
       linkedMember,
       replies: host.replies,
       writer: logWriter,
     })
     this.receipts = new LoggedReceipts(host, this.#roleTracker)
-    this.watchHistory = new WatchHistory(deps)
-    this.primaryLease = new PrimaryLease({ ...deps, shards })
-    this.grantedLeases = new GrantedLeases({
-      ...deps,
+    this.watchHistory = new WatchHistory({ clock, node, space, tombstones })
+    this.primaryLease = new PrimaryLease({ node, pauses, pool, roles, shards })
+    this.grantedLeases = this.#createGrantedLeases()
+    this.heldLeases = new HeldLeases({ clock, handlers, node, peers, pool, roles, space, replicaView: view })
+    this.offsets = this.#createOffsets()
+    this.rebalance = new Rebalance({
+      clock,
+      node,
+      selfId,
+      isComplete: (slot) => view.isReadable(slot),
+      received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
+    })
+    this.scrubber = this.#createScrubber()
+    this.repairSchedule = new RepairSchedule({ clock, node, wake }, host)
+    this.#syncSpans = node.spans && new SyncSpans(node.spans)
+    this.#tracer =
+      node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
+  }
+
+  #createGrantedLeases(): GrantedLeases {
+    const { clock, handlers, node, peers, roles, space, wake } = this.#deps
+    const { logWriter } = this
+    const { shards } = this.host
+    return new GrantedLeases({
+      clock,
+      handlers,
+      node,
+      peers,
+      roles,
+      space,
+      wake,
       logWriter,
       // A lease refers to the indexes of a single log.
       isBehind: (peerId) => shards.sole === undefined || this.isBehind(peerId),
       mayBeReplaced: () => !this.primaryLease.outlastsReplicaLease(),
     })
-    this.heldLeases = new HeldLeases({ ...deps, replicaView: view })
-    this.offsets = new ReplicationOffsets({
-      ...deps,
-      isMember,
+  }
+
+  #createOffsets(): ReplicationOffsets {
+    const { announcements, members, roles, selfId } = this.#deps
+    const { host, logWriter } = this
+    const { shards } = host
+    return new ReplicationOffsets({
+      announcements,
+      roles,
+      selfId,
+      isMember: (nodeId) => members.agreed.has(nodeId),
       // A report is exact only if it follows all entries on the link.
       isBehind: (peerId) => progressOf(shards.sole, peerId)?.isFullySent !== true,
       streamedBytes: () => logWriter.counters.bytes + host.store.counters.bytes,
       isSettled: () => this.isSettled,
     })
-    this.rebalance = new Rebalance({
-      ...deps,
-      isComplete: (slot) => view.isReadable(slot),
-      received: () => ({ keys: host.counters.keysReceived, bytes: host.counters.bytesReceived }),
+  }
+
+  #createScrubber(): Scrubber {
+    const { clock, effects, handlers, isPeerAlive, node, peers, roles, selfId, space } = this.#deps
+    const { logWriter } = this
+    return new Scrubber({
+      clock,
+      effects,
+      handlers,
+      isPeerAlive,
+      node,
+      peers,
+      roles,
+      selfId,
+      space,
+      logWriter,
     })
-    this.scrubber = new Scrubber({ ...deps, logWriter })
-    this.repairSchedule = new RepairSchedule(deps, host)
-    this.#syncSpans = node.spans && new SyncSpans(node.spans)
-    this.#tracer =
-      node.spans && new LogSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), host)
   }
 
   /** Installs the hooks of replication in the store. */
@@ -189,11 +243,12 @@ export class MeshReplication {
   }
 
   createRollback(): Rollback {
+    const { node, pool } = this.#deps
     const onRolledBack = (): void => {
       this.#roleTracker.update('all')
       this.host.requestTick()
     }
-    return new ShardRollback({ ...this.#deps, writer: this.logWriter, onRolledBack })
+    return new ShardRollback({ node, pool, writer: this.logWriter, onRolledBack })
   }
 
   // State
@@ -247,6 +302,10 @@ export class MeshReplication {
   /** This node and the data nodes that it reaches, and how many of them have no vote in a shard that is not served. */
   get runningNodes(): ShardHost['runningNodes'] {
     return this.host.runningNodes
+  }
+
+  get reachesMember(): boolean {
+    return this.host.reachesMember
   }
 
   get memberIds(): string[] {

@@ -3,11 +3,15 @@
  * and the transfer rate. It only observes the syncs.
  */
 
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { Span } from '../../runtime/tracing/spans.ts'
 import type { Plan, PlanRange } from '../placement/plan.ts'
-import type { MeshContext } from './context.ts'
 
-export interface RebalanceDeps extends Pick<MeshContext, 'clock' | 'node' | 'selfId'> {
+export interface RebalanceDeps {
+  readonly clock: MeshClock
+  readonly node: NodeState
+  readonly selfId: string
   isComplete(slot: number): boolean
   /** What this node has received from other copies so far. */
   received(): { readonly keys: number; readonly bytes: number }

@@ -6,17 +6,24 @@
 import { nodeOf } from '../../raft/member.ts'
 import type { Progress } from '../../raft/primary/progress.ts'
 import type { RepairState } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { DurationHistogram } from '../../redis/stats/duration-histogram.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { Span } from '../../runtime/tracing/spans.ts'
-import type { MeshContext } from './context.ts'
 import type { ShardHost } from './shard-host.ts'
+
+export interface RepairScheduleDeps {
+  readonly clock: MeshClock
+  readonly node: NodeState
+  wake(): void
+}
 
 type Outcome = 'clean' | 'dirty' | 'failed'
 
 export class RepairSchedule {
   readonly counters = { clean: 0, dirty: 0, failed: 0, keysRepaired: 0, bytes: 0, lastMs: 0 }
   readonly #durations = new DurationHistogram()
-  readonly #deps: Pick<MeshContext, 'clock' | 'node' | 'wake'>
+  readonly #deps: RepairScheduleDeps
   readonly #host: ShardHost
   /** The comparison in progress, with Raft's counters at its start. */
   #run:
@@ -26,7 +33,7 @@ export class RepairSchedule {
   #idleSinceMs: number
   #isRequested = false
 
-  constructor(deps: Pick<MeshContext, 'clock' | 'node' | 'wake'>, host: ShardHost) {
+  constructor(deps: RepairScheduleDeps, host: ShardHost) {
     this.#deps = deps
     this.#host = host
     this.#idleSinceMs = deps.clock.monotonicMs()

@@ -26,15 +26,21 @@ import type { Shard } from '../../raft/shard.ts'
 import { ShardTable } from '../../raft/shard-table.ts'
 import { type StoredShard, storedShardOf } from '../../raft/stored-shard.ts'
 import type { Replay } from '../../redis/commands/replay.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { LINK_SILENCE_MS } from '../../runtime/scheduling/timings.ts'
+import type { EffectLog } from '../../store/effects/effect-log.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import type { Announcements } from '../../transport/announcements.ts'
 import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { MeshMembers } from '../membership/members.ts'
-import type { MeshContext } from './context.ts'
 import { MemberDirectory } from './members/member-directory.ts'
 import { type KnownIdentities, MemberIdentities } from './members/member-identities.ts'
 import { type Envelope, type LinkedMember, MemberLinks } from './members/member-links.ts'
 import { MemoryLimits } from './members/memory-limits.ts'
+import type { SlotRoles } from './roles/slot-roles.ts'
 import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
@@ -42,12 +48,23 @@ import { LogWriter } from './writes/log-writer.ts'
 import { Outbox } from './writes/outbox.ts'
 import { PendingReplies } from './writes/pending-replies.ts'
 
-export interface ShardHostDeps extends MeshContext {
+export interface ShardHostDeps {
+  readonly announcements: Announcements
+  readonly clock: MeshClock
+  readonly effects: EffectLog
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly space: Keyspace
   readonly busAddress: string
   readonly eviction: Eviction
   readonly members: MeshMembers
   readonly pool: Pool
   readonly replay: Replay
+  /** Whether this node is serving clients that background work could slow down. */
+  isServing(): boolean
+  wake(): void
 }
 
 export type StepScope = Shard | undefined | 'all'
@@ -140,17 +157,23 @@ export class ShardHost {
   #hasAskedAgain = false
 
   constructor(deps: ShardHostDeps, listeners: HostListeners) {
-    const { busAddress, clock, pool, selfId } = deps
+    const { announcements, busAddress, clock, effects, eviction, members } = deps
+    const { node, pool, replay, roles, selfId, space, wake } = deps
     const { shards } = this
     this.#deps = deps
     this.#listeners = listeners
     this.store = new KeyspaceStore({
-      ...deps,
+      eviction,
+      node,
+      replay,
       wallMs: clock.wallMs,
       nextIndex: () => (shards.sole?.state.log.lastIndex ?? 0) + 1,
     })
     this.directory = new MemberDirectory({
-      ...deps,
+      clock,
+      members,
+      node,
+      selfId,
       identities: this.identities,
       linkedMember: (nodeId) => this.links.memberAt(nodeId),
       shards,
@@ -158,10 +181,46 @@ export class ShardHost {
       addressOf: (nodeId) => (nodeId === selfId ? busAddress : pool.upLink(nodeId)?.peer.address),
       roundTripMs: (nodeId) => pool.upLink(nodeId)?.roundTrip.timeoutMs ?? 0,
     })
-    this.memory = new MemoryLimits({ ...deps, shards })
-    this.links = new MemberLinks(
+    this.memory = new MemoryLimits({ announcements, eviction, members, node, selfId, space, shards })
+    this.links = this.#createLinks()
+    this.replies = new PendingReplies(clock)
+    this.writer = new LogWriter({
+      effects,
+      roles,
+      space,
+      wake,
+      replies: this.replies,
+      shards,
+      isUnlogged: () => this.isUnlogged,
+      linkedMember: this.links.memberAt,
+      send: () => this.#send(),
+    })
+    this.outbox = new Outbox({
+      clock,
+      pool,
+      wake,
+      links: this.links,
+      shardWithId: (id) => this.table.shardWithId(id)!,
+      leaseHolders: () => this.writer.leaseHolders,
+      beforeAppend: listeners.beforeAppend,
+    })
+    this.table = this.#createTable([], EMPTY_LINEAGE)
+    deps.members.membership.events.subscribe((event) => {
+      if (event.type === 'mesh_changed')
+        this.#isFounder = deps.members.membership.identity.stage !== 'joining'
+    })
+  }
+
+  #createLinks(): MemberLinks {
+    const { handlers, node, pool, selfId, space, wake } = this.#deps
+    return new MemberLinks(
       {
-        ...deps,
+        handlers,
+        node,
+        pool,
+        selfId,
+        space,
+        wake,
         directory: this.directory,
         identities: this.identities,
         configurationOf: (id) => this.table.shardWithId(id)?.state.configuration,
@@ -173,27 +232,6 @@ export class ShardHost {
         onSelfGone: (isForgotten) => this.#onSelfGone(isForgotten),
       },
     )
-    this.replies = new PendingReplies(clock)
-    this.writer = new LogWriter({
-      ...deps,
-      replies: this.replies,
-      shards,
-      isUnlogged: () => this.isUnlogged,
-      linkedMember: this.links.memberAt,
-      send: () => this.#send(),
-    })
-    this.outbox = new Outbox({
-      ...deps,
-      links: this.links,
-      shardWithId: (id) => this.table.shardWithId(id)!,
-      leaseHolders: () => this.writer.leaseHolders,
-      beforeAppend: listeners.beforeAppend,
-    })
-    this.table = this.#createTable([], EMPTY_LINEAGE)
-    deps.members.membership.events.subscribe((event) => {
-      if (event.type === 'mesh_changed')
-        this.#isFounder = deps.members.membership.identity.stage !== 'joining'
-    })
   }
 
   /** Called once the node's disk is loaded, and before it has any link. */

@@ -25,12 +25,15 @@ import type { RequestRouter, ScriptScope } from '../../redis/session/request-rou
 import { acceptsStaleReads, type Session } from '../../redis/session/session.ts'
 import type { WaitCheck } from '../../redis/session/waiters.ts'
 import { assertionFailed } from '../../runtime/assertion.ts'
+import type { ReplicaView } from '../replication/reads/replica-view.ts'
 import { ELSEWHERE, NO_PRIMARY, PENDING, SERVING } from '../replication/roles/slot-roles.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { EncodingWaits } from './forwarding/encoding-waits.ts'
+import type { Fencing } from './forwarding/fencing.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
+import type { Parking } from './forwarding/parking.ts'
 import {
   awaitPrimaryOrRefuse,
   EARLIER,
@@ -78,12 +81,18 @@ export interface FullOwners {
 }
 
 export interface RouterDeps extends LeaseReadsDeps {
+  readonly fencing: Fencing
+  readonly parking: Parking
+  /** If false, whatever may publish a message is forwarded to a primary. */
+  readonly broadcastsMessages: boolean
+  readonly replicaView: ReplicaView
   readonly scriptsNeedLinks: boolean
   readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
   readonly replyCache: ReplyCache
   readonly scatterGather: ScatterGather
   readonly blockingRequests: BlockingRequests
+  soon(run: () => void): void
 }
 
 export class Router implements RequestRouter {

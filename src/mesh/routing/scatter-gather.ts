@@ -24,8 +24,6 @@ import type { ForwardItem } from './forwarding/forward-frame.ts'
 import { tryAwaitPrimary } from './forwarding/parking.ts'
 import { errorReply, NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import { RequestWriter } from './forwarding/request-writer.ts'
-import type { RoutingDeps } from './forwarding/routing-deps.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
 import {
   isReadOnlyRequest,
@@ -34,10 +32,10 @@ import {
   readsRelatedKeys,
   referencesOtherSlots,
 } from './forwarding/slot-rule.ts'
-import { parseRequest, type SubRequestDeps, SubRequestSender } from './forwarding/sub-request-sender.ts'
+import { parseRequest, type SubRequestDeps } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes } from './scatter/all-nodes.ts'
-import { type GatherDeps, gatherAndRun } from './scatter/gather-and-run.ts'
+import { gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
 import { isFlushCommand, ShardFlush } from './scatter/shard-flush.ts'
 import { runBySlot, split } from './scatter/split-by-node.ts'
@@ -48,21 +46,18 @@ export class ScatterGather {
   readonly counters = { bySlot: 0 }
   readonly #deps: SubRequestDeps
   readonly #allNodes: AllNodes
-  readonly #gatherDeps: GatherDeps
+  /** Created on first use: it takes memory, and most nodes never need it. */
+  #scratch: ScratchStore | undefined
 
-  constructor(deps: RoutingDeps, remote: InternalCommands) {
-    const { call, node, space } = deps
-    const sender = new SubRequestSender(deps)
-    const shared = { ...deps, groups: space.groups, writer: new RequestWriter(), sender }
-    this.#deps = shared
-    this.#allNodes = new AllNodes(shared)
-    this.#gatherDeps = withScratchStore(shared, () => new ScratchStore(node, commandTableOf(call)))
-    this.transactions = new Transactions({
-      ...shared,
-      remote,
-      queued: remote.queued,
-      keys: new RequestKeys(call),
-    })
+  constructor(deps: SubRequestDeps, remote: InternalCommands) {
+    this.#deps = deps
+    this.#allNodes = new AllNodes(deps)
+    this.transactions = new Transactions(deps, remote)
+  }
+
+  #scratchStore(): ScratchStore {
+    this.#scratch ??= new ScratchStore(this.#deps.node, commandTableOf(this.#deps.call))
+    return this.#scratch
   }
 
   get subRequestDeps(): SubRequestDeps {
@@ -106,7 +101,7 @@ export class ScatterGather {
       return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     this.counters.bySlot++
     if (spec.crossNode === 'by-slot') runBySlot(this.#deps, session, spec, args)
-    else gatherAndRun(this.#gatherDeps, session, spec, args, keys)
+    else gatherAndRun(this.#deps, this.#scratchStore(), session, spec, args, keys)
     return false
   }
 
@@ -143,16 +138,4 @@ export class ScatterGather {
 /** Such a request cannot be split. Nor can it run on this node, whose replies count only for the slots that it serves. */
 function hasIncompletePair({ crossNode, keys }: CommandSpec, args: Args): boolean {
   return crossNode === 'by-slot' && (args.count - 1) % keys.step !== 0
-}
-
-/** Creates the scratch store on first use: it takes memory, and most nodes never need it. */
-function withScratchStore(deps: SubRequestDeps, make: () => ScratchStore): GatherDeps {
-  let scratch: ScratchStore | null = null
-  return {
-    ...deps,
-    get scratch() {
-      scratch ??= make()
-      return scratch
-    },
-  }
 }

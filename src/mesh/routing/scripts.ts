@@ -2,27 +2,40 @@
  * Routing support for scripts. The coordinator ensures that the primary has the script. The primary checks the keys of
  * each command that the script runs, because a script may use undeclared keys.
  */
+
 import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../redis/commands/call.ts'
 import { PUBSUB, WRITE } from '../../redis/commands/command.ts'
 import type { CommandSpec } from '../../redis/commands/command-spec.ts'
 import { NO_WRITES } from '../../redis/lua/redis/script-flags.ts'
 import { memoryOf } from '../../redis/scripting/catalog.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import type { ScriptScope } from '../../redis/session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../../redis/session/session.ts'
+import type { ReplicaView } from '../replication/reads/replica-view.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
 import { quoted, SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import type { RoutingDeps } from './forwarding/routing-deps.ts'
+import type { RouterSettings } from './forwarding/router-settings.ts'
 import { countedRefusal, findCrossSlotPattern, isSinglePrimary, slotOfScan } from './forwarding/slot-rule.ts'
+
+export interface ScriptRoutingDeps {
+  readonly call: Call
+  readonly node: NodeState
+  readonly replicaView: ReplicaView
+  readonly roles: SlotRoles
+  readonly settings: RouterSettings
+}
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
 
 export class ScriptRouting {
-  readonly #deps: RoutingDeps
+  readonly #deps: ScriptRoutingDeps
   readonly #keys: RequestKeys
 
-  constructor(deps: RoutingDeps) {
+  constructor(deps: ScriptRoutingDeps) {
     this.#deps = deps
     this.#keys = new RequestKeys(deps.call)
   }

@@ -13,7 +13,11 @@
  *
  * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
  */
-import type { Clock } from '../../runtime/scheduling/clock.ts'
+
+import type { Membership } from '../../../gossip/index.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import {
   type BusyNotice,
   BusyPeers,
@@ -24,7 +28,11 @@ import {
 } from '../../transport/busy-notice.ts'
 import type { MeshDatagrams } from '../../transport/datagrams.ts'
 import type { PausableClock } from '../../transport/pausable-clock.ts'
-import type { MeshServices } from './services.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
+import type { MemberSource } from '../membership/member-source.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
+import type { MeshSettings } from '../membership/settings.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
@@ -39,19 +47,16 @@ export interface BusyPort {
   isWatching(): boolean
 }
 
-export interface MeshBusyDeps
-  extends Pick<
-    MeshServices,
-    | 'clock'
-    | 'handlers'
-    | 'memberSource'
-    | 'membership'
-    | 'node'
-    | 'pauses'
-    | 'peerStatuses'
-    | 'pool'
-    | 'settings'
-  > {
+export interface MeshBusyDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly memberSource: MemberSource
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly settings: MeshSettings
   readonly datagrams: MeshDatagrams
   readonly pausableClock: PausableClock
   readonly edgeLinks: { readonly count: number; forwardBusyNotice(notice: BusyNotice): void }

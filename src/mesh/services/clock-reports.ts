@@ -12,12 +12,14 @@
 
 import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../runtime/log/clock-messages.ts'
 import { formatDuration, type OperatorLog } from '../../runtime/log/operator-log.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { PHYSICAL_MS_MAX } from '../../store/hybrid-logical-clock.ts'
-import type { Topic, TopicFields } from '../../transport/announcements.ts'
+import type { Announcements, Topic, TopicFields } from '../../transport/announcements.ts'
 import type { MeshTime } from '../membership/mesh-time.ts'
-import type { MeshContext } from '../replication/context.ts'
 
-export interface ClockReportsDeps extends Pick<MeshContext, 'announcements' | 'clock'> {
+export interface ClockReportsDeps {
+  readonly announcements: Announcements
+  readonly clock: MeshClock
   /** If false, the reports serve only the mesh time. */
   readonly comparesClocks: boolean
   readonly eventLog: OperatorLog

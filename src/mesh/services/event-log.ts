@@ -3,9 +3,11 @@
  * log/member-messages.ts decides which changes to report. It does no work while the mesh is stable.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
 import { type GossipEvent, meshIdText, NO_MESH_ID } from '../../../gossip/index.ts'
 import { majorityOf } from '../../raft/majority.ts'
 import type { MeshEvent } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { type DropCounts, DroppedPackets } from '../../runtime/log/dropped-packets.ts'
 import type { LogFields } from '../../runtime/log/log.ts'
 import { MemberMessages } from '../../runtime/log/member-messages.ts'
@@ -13,27 +15,30 @@ import type { MemberState, MemberView, SeenNode } from '../../runtime/log/member
 import * as messages from '../../runtime/log/member-texts.ts'
 import type { MessageLevel, OperatorLog } from '../../runtime/log/operator-log.ts'
 import { placementMismatch } from '../../runtime/log/placement-messages.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { PAUSE_MS } from '../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { MemberSource } from '../membership/member-source.ts'
+import type { MeshMembers } from '../membership/members.ts'
 import { NodeNames } from '../membership/node-names.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
+import type { MeshSettings } from '../membership/settings.ts'
+import type { MeshReplication } from '../replication/mesh-replication.ts'
 import type { OwnerLists } from '../replication/roles/owners-table.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import { NO_PRIMARY, PENDING } from '../replication/roles/slot-roles.ts'
-import type { MeshServices } from './services.ts'
 
-export interface EventLogDeps
-  extends Pick<
-    MeshServices,
-    | 'clock'
-    | 'replication'
-    | 'members'
-    | 'memberSource'
-    | 'membership'
-    | 'node'
-    | 'peerStatuses'
-    | 'roles'
-    | 'settings'
-  > {
+export interface EventLogDeps {
+  readonly clock: MeshClock
+  readonly memberSource: MemberSource
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly pauses: PauseDetector
   /** True if the primaries report that they serve all slots. */
   areAllSlotsAvailable(): boolean

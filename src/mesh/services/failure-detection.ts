@@ -6,20 +6,30 @@
  * stalled process cannot be distinguished from a dead one until it returns. If it returns quickly, its machine is
  * probably throttled or swapping and will stall again, so its timeout is doubled for a while.
  */
+
+import type { Membership } from '../../../gossip/index.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { LINK_SILENCE_MS } from '../../runtime/scheduling/timings.ts'
 import type { MeshDatagrams } from '../../transport/datagrams.ts'
 import type { DetectorPorts } from '../../transport/failure-detector.ts'
 import type { PeerIdentity } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
 import { decodeProbe, encodeProbe } from '../../transport/probe-datagram.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
+import type { MeshSettings } from '../membership/settings.ts'
 import { dcOf } from '../membership/settings.ts'
+import type { MeshReplication } from '../replication/mesh-replication.ts'
 import type { MeshBusy } from './busy.ts'
-import type { MeshServices } from './services.ts'
 
-export interface FailureDetectionDeps
-  extends Pick<
-    MeshServices,
-    'clock' | 'replication' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
-  > {
+export interface FailureDetectionDeps {
+  readonly clock: MeshClock
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly settings: MeshSettings
   readonly busy: MeshBusy
   readonly datagrams: MeshDatagrams
   /** Whether a client of this node is blocked on the peer, or a client of the peer on this node. */

@@ -15,23 +15,28 @@ import type { OtherNodes } from '../../redis/session/other-nodes.ts'
 import type { Session } from '../../redis/session/session.ts'
 import type { SlowLogEntry } from '../../redis/stats/slow-log.ts'
 import { mayRun, type User } from '../../redis/users/user.ts'
-import type { Clock } from '../../runtime/scheduling/clock.ts'
+import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { EffectLog } from '../../store/effects/effect-log.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
 import type { FrameOf, PeerChannel, PeerIdentity } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import type { Forwards } from '../routing/forwarding/forwards.ts'
 import { RequestWriter } from '../routing/forwarding/request-writer.ts'
 import { tryParseRequest } from '../routing/forwarding/sub-request-sender.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
 import { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
-import type { MeshServices } from './services.ts'
 import type { SlowClientsDeps } from './slow-clients.ts'
 import { SlowClients } from './slow-clients.ts'
 
-export interface MeshObserversDeps
-  extends SlowClientsDeps,
-    Pick<MeshServices, 'clock' | 'effects' | 'forwards' | 'space' | 'wake'> {
+export interface MeshObserversDeps extends SlowClientsDeps {
+  readonly clock: MeshClock
+  readonly effects: EffectLog
+  readonly forwards: Forwards
+  readonly space: Keyspace
   readonly edge: { readonly gatewayId: string | undefined } | undefined
   readonly dispatch: Dispatch
   readonly table: CommandTable
+  wake(): void
 }
 
 type AwaitReply = (done: (reply: Buffer) => void) => void

@@ -4,13 +4,19 @@
  */
 
 import type { NodeInfo } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshMembers } from '../membership/members.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
-import type { MeshServices } from './services.ts'
 
-export type PrimaryAnnouncerDeps = Pick<
-  MeshServices,
-  'members' | 'node' | 'peerStatuses' | 'roles' | 'selfId'
->
+export interface PrimaryAnnouncerDeps {
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly roles: SlotRoles
+  readonly selfId: string
+}
 
 const CHANNEL = '+switch-master'
 /**

@@ -5,40 +5,46 @@
 
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../../gossip/index.ts'
 import type { Channels } from '../../redis/session/channels.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { mayAccessChannel } from '../../redis/users/user.ts'
-import type { Clock } from '../../runtime/scheduling/clock.ts'
+import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import type { Link } from '../../transport/link.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
+import type { MeshMembers } from '../membership/members.ts'
 import type { MembershipMessage } from '../membership/membership-message.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
 import { decodeNodeMeta } from '../membership/peer-status.ts'
+import type { MeshSettings } from '../membership/settings.ts'
+import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import type { LoggedMessages } from '../replication/writes/logged-messages.ts'
 import type { Message } from '../replication/writes/message-codec.ts'
+import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import type { Parking } from '../routing/forwarding/parking.ts'
 import { MessageGate } from '../routing/pubsub/message-gate.ts'
 import { PubsubBroadcaster } from '../routing/pubsub/pubsub-broadcaster.ts'
 import type { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
-import type { MeshServices } from './services.ts'
 
-export interface MeshPubsubDeps
-  extends Pick<
-    MeshServices,
-    | 'clock'
-    | 'handlers'
-    | 'grantedLeases'
-    | 'members'
-    | 'membership'
-    | 'node'
-    | 'pauses'
-    | 'peerStatuses'
-    | 'pool'
-    | 'forwardProtocol'
-    | 'roles'
-    | 'settings'
-    | 'wake'
-  > {
+export interface MeshPubsubDeps {
+  readonly clock: MeshClock
+  readonly forwardProtocol: ForwardProtocol
+  readonly grantedLeases: GrantedLeases
+  readonly handlers: Verbs
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly broadcastsMessages: boolean
   readonly counts: SubscriberCounts
   readonly log: LoggedMessages
   readonly routing: { readonly parking: Parking; readonly replyCache: { onDataFrom(peerId: string): void } }
+  wake(): void
   /** The latest term of slot 0's shard that this node knows. */
   term(): number
   nameOf(nodeId: string): string
@@ -52,13 +58,26 @@ export class MeshPubsub {
   #isExiting = false
 
   constructor(deps: MeshPubsubDeps) {
+    const { clock, counts, grantedLeases, handlers, log, nameOf, node } = deps
+    const { pauses, pool, broadcastsMessages, roles, term, wake } = deps
+    const { forwardProtocol, membership, peerStatuses, routing, settings } = deps
     this.#deps = deps
-    const { grantedLeases, membership, node, peerStatuses, pool, forwardProtocol, roles, routing, settings } =
-      deps
     const { channels, config } = node
     channels.gate = this.#gate = new MessageGate(grantedLeases)
     this.broadcaster = new PubsubBroadcaster({
-      ...deps,
+      clock,
+      counts,
+      grantedLeases,
+      handlers,
+      log,
+      nameOf,
+      node,
+      pauses,
+      pool,
+      broadcastsMessages,
+      roles,
+      term,
+      wake,
       monitors: node.monitors,
       self: pool.context.identity,
       accessOf: (peerId) => this.#accessOf(peerId),

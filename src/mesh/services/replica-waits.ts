@@ -14,31 +14,37 @@
  * only if it agrees on the slot placement, which is compared by hash.
  */
 
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { ReplyPlaceholder } from '../../redis/session/reply-placeholder.ts'
 import type { ReplicaCounter } from '../../redis/session/request-router.ts'
 import type { Session } from '../../redis/session/session.ts'
 import { UNBLOCKED_ERROR } from '../../redis/session/waiters.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
+import type { MeshMembers } from '../membership/members.ts'
+import type { PeerStatuses } from '../membership/peer-status.ts'
+import type { MeshReplication } from '../replication/mesh-replication.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../replication/writes/log-writer.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
-import type { MeshServices } from './services.ts'
 
-export interface ReplicaWaitsDeps
-  extends Pick<
-    MeshServices,
-    | 'logWriter'
-    | 'clock'
-    | 'handlers'
-    | 'replication'
-    | 'members'
-    | 'node'
-    | 'peerStatuses'
-    | 'pool'
-    | 'roles'
-    | 'selfId'
-    | 'soon'
-    | 'wake'
-  > {}
+export interface ReplicaWaitsDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly logWriter: LogWriter
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly selfId: string
+  soon(run: () => void): void
+  wake(): void
+}
 
 interface Wait {
   readonly session: Session

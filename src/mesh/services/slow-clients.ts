@@ -3,15 +3,24 @@
  * looks up the address and name at the coordinator and adds them to the slow log entry.
  */
 
+import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Session } from '../../redis/session/session.ts'
 import type { SlowLogEntry } from '../../redis/stats/slow-log.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
+import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
-import type { MeshServices } from './services.ts'
 
-export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'forwardProtocol' | 'selfId'>
+export interface SlowClientsDeps {
+  readonly forwardProtocol: ForwardProtocol
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly selfId: string
+}
 
 /** How long SLOWLOG GET waits for client names. Must be well below the time that other nodes wait for its reply. */
 const WAIT_MS = 250

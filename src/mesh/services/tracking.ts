@@ -16,9 +16,11 @@
  */
 
 import { disconnect } from '../../redis/session/logins.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Session } from '../../redis/session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../../redis/session/tracking.ts'
 import { mayReadKey } from '../../redis/users/user.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import {
   type Correlation,
@@ -27,19 +29,28 @@ import {
   type OutcomeOf,
   type PeerChannel,
 } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
+import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
+import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import { CLIENTS, newestIdOfClient } from '../routing/forwarding/forward-codec.ts'
+import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
-import type { MeshServices } from './services.ts'
 
-export interface MeshTrackingDeps
-  extends Pick<
-    MeshServices,
-    'clock' | 'handlers' | 'grantedLeases' | 'node' | 'pool' | 'forwardProtocol' | 'roles' | 'selfId' | 'wake'
-  > {
+export interface MeshTrackingDeps {
+  readonly clock: MeshClock
+  readonly forwardProtocol: ForwardProtocol
+  readonly grantedLeases: GrantedLeases
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly routing: { readonly replyCache: { onData(): void } }
   readonly observers: { readonly linkedIds: readonly string[]; readonly linkedEdgeIds: readonly string[] }
   readonly edge: { readonly gatewayId: string | undefined } | undefined
+  wake(): void
 }
 
 /** A primary's state for one subscriber. */

@@ -10,14 +10,19 @@
  * If the silent nodes were running after all, one of the two histories is discarded when they meet (src/raft/lineage.ts).
  */
 
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityOf } from '../../raft/majority.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { forgottenAutomatically } from '../../runtime/log/member-texts.ts'
 import type { Management } from '../management/management.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface AutomaticForgetDeps extends Pick<MeshServices, 'replication' | 'members' | 'node'> {
+export interface AutomaticForgetDeps {
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly replication: MeshReplication
   readonly eventLog: MeshEventLog
   readonly management: Pick<Management, 'forgetEverywhere'>
   readonly readiness: Pick<MeshReadiness, 'indispensable'>

@@ -9,11 +9,19 @@
  * If the mesh removes the node during step 2, for example in a partition, its keys may still be needed. It then rejoins
  * like any removed node, and the reset fails.
  */
-import type { MeshServices } from '../../mesh/services/services.ts'
+
+import type { Membership } from '../../../gossip/index.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { Management } from '../management/management.ts'
 import { overviewOf, riskOfLeaving } from '../management/overview.ts'
 
-export interface NodeResetDeps extends Pick<MeshServices, 'clock' | 'members' | 'membership' | 'node'> {
+export interface NodeResetDeps {
+  readonly clock: MeshClock
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
   readonly management: Management
 }
 

@@ -16,25 +16,28 @@
  *
  * All of this applies only to meshes that were meant to be one (seed-check.ts). Any other mesh is logged and ignored.
  */
+
 import { type Address, type MeshIdentity, meshIdText, NO_MESH_ID } from '../../../gossip/index.ts'
 import type { Holder } from '../../disk/roster.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { Forwards } from '../../mesh/routing/forwarding/forwards.ts'
 import { OTHER_MESH } from '../../mesh/routing/forwarding/refusals.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { MESH_DISCARDED } from '../../runtime/log/member-texts.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
 import { twoMeshes } from '../management/health.ts'
 import { areSameDeployment, mayFollowSeed, mayJoin, SeedCheck, type SeedCheckDeps } from './seed-check.ts'
 
-export interface OtherMeshesDeps
-  extends SeedCheckDeps,
-    Pick<
-      MeshServices,
-      'clock' | 'replication' | 'forwards' | 'membership' | 'node' | 'onMembers' | 'settings' | 'soon'
-    > {
+export interface OtherMeshesDeps extends SeedCheckDeps {
+  readonly forwards: Forwards
+  readonly node: NodeState
+  readonly replication: MeshReplication
   readonly eventLog: MeshEventLog
   readonly disk: { readonly holders: readonly Holder[] } | undefined
+  /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
+  onMembers(canDialChanged: boolean): void
 
   /** True if every slot has a primary and a reachable quorum. */
   hasQuorum(): boolean

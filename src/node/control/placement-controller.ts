@@ -6,14 +6,20 @@
  * operator command. Only the primary of all slots starts a switch.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
 import { type PlacementMode, parsePlacementMode } from '../../config/placement-mode.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
 import { BOOTSTRAP_MODE, MODE } from '../../mesh/membership/members.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
+import type { MeshSettings } from '../../mesh/membership/settings.ts'
 import { weightOf } from '../../mesh/membership/settings.ts'
 import { isShardedEpoch } from '../../mesh/placement/epoch.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import type { NamedNode, PlacementStatus } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import {
   placementText,
   SWITCH_WARNINGS,
@@ -22,11 +28,14 @@ import {
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
 
-export interface PlacementDeps
-  extends Pick<
-    MeshServices,
-    'clock' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'replication' | 'roles' | 'settings'
-  > {
+export interface PlacementDeps {
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: { readonly isReady: boolean }

@@ -12,7 +12,11 @@
  * stale result.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
 import { meshIdText } from '../../../gossip/index.ts'
+import type { MemberSource } from '../../mesh/membership/member-source.ts'
+import type { MeshSettings } from '../../mesh/membership/settings.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { NO_PRIMARY, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { NO_OWNERS } from '../../mesh/routing/forwarding/parking.ts'
 import {
@@ -23,7 +27,6 @@ import {
   waitingForData,
 } from '../../mesh/routing/forwarding/refusals.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityOf } from '../../raft/majority.ts'
 import type {
   LocalMeshView,
@@ -31,8 +34,10 @@ import type {
   ServiceHealth,
   ServiceProblem,
 } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { formatList } from '../../runtime/log/operator-log.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { Pool } from '../../transport/pool.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
 import type { MeshRouting } from '../wiring/routing.ts'
 import type { OtherMeshes } from './other-meshes.ts'
@@ -40,10 +45,13 @@ import { ServedSlots, type ServedSlotsDeps } from './served-slots.ts'
 import * as problems from './service-problems.ts'
 import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 
-export interface ReadinessDeps
-  extends ServedSlotsDeps,
-    ServiceReportsDeps,
-    Pick<MeshServices, 'replication' | 'memberSource' | 'membership' | 'node' | 'pool' | 'settings'> {
+export interface ReadinessDeps extends ServedSlotsDeps, ServiceReportsDeps {
+  readonly memberSource: MemberSource
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly settings: MeshSettings
   readonly edge: { mustWait(solePrimaryId: string | undefined): boolean } | undefined
   readonly eventLog: MeshEventLog
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined

@@ -3,11 +3,14 @@
  * fault from everyone else. A link is often relayed for a moment while a partition heals, which is not reported.
  */
 
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { directAgain, relayed } from '../../runtime/log/relay-messages.ts'
+import type { Pool } from '../../transport/pool.ts'
 
-interface RelayedLinksDeps extends Pick<MeshServices, 'peerStatuses' | 'pool'> {
+interface RelayedLinksDeps {
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
   readonly eventLog: MeshEventLog
 }
 

@@ -22,18 +22,25 @@
  * two other seeds, so a2 waits for a1. It waits for more than a second, because x remembers having refused A.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
 import { type Address, type JoinVerdict, NO_MESH_ID } from '../../../gossip/index.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import { setBounded } from '../../runtime/scheduling/bounded-map.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { hashText } from '../../store/xxhash.ts'
 import type { PeerIdentity, SeedSummary } from '../../transport/link-ports.ts'
 import { SUMMARY_KNOWN_MAX, SUMMARY_SEEDS_MAX } from '../../transport/link-verbs.ts'
+import type { Pool } from '../../transport/pool.ts'
 import type { SeedNames } from '../../transport/seed-names.ts'
 
-export interface SeedCheckDeps
-  extends Pick<MeshServices, 'clock' | 'membership' | 'peerStatuses' | 'pool' | 'soon'> {
+export interface SeedCheckDeps {
+  readonly clock: MeshClock
+  readonly membership: Membership
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
   readonly edge: { readonly seeds: readonly Address[]; readonly silentSeeds: readonly Address[] } | undefined
   readonly disk: { readonly holders: readonly { readonly address: Address }[] } | undefined
+  soon(run: () => void): void
 }
 
 /** Rule 4. */

@@ -9,16 +9,21 @@
  * SENTINEL reply has named. On other nodes, clients keep their connections and receive errors.
  */
 
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { type Group, READONLY } from '../../redis/commands/command.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { acceptsStaleReads, type Session } from '../../redis/session/session.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { Node } from '../standalone/node.ts'
 
-export interface SentinelClientsDeps
-  extends Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'selfId' | 'wake'>,
-    Pick<Node, 'table'> {
+export interface SentinelClientsDeps extends Pick<Node, 'table'> {
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly selfId: string
   readonly readiness: { readonly isServing: boolean }
+  wake(): void
 }
 
 /** The delay before the first check of the connections, which lets a brief outage pass, and between later ones. */

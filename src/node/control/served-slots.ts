@@ -20,10 +20,13 @@
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { PENDING } from '../../mesh/replication/roles/slot-roles.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityMargin } from '../../raft/majority.ts'
 import type { DiskStatus } from '../../redis/session/disk.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { HEALTH_GRACE_MS } from '../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addSlots, BITMAP_BYTES, hasSlot } from '../../store/index/slot-bitmap.ts'
@@ -31,8 +34,12 @@ import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { MeshRouting } from '../wiring/routing.ts'
 import type { ServiceReports } from './service-reports.ts'
 
-export interface ServedSlotsDeps
-  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'roles' | 'selfId'> {
+export interface ServedSlotsDeps {
+  readonly clock: MeshClock
+  readonly members: MeshMembers
+  readonly peerStatuses: PeerStatuses
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly routing: Pick<MeshRouting, 'router'>
 }
 

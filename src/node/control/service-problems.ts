@@ -2,15 +2,23 @@
  * Explains why a node is not ready (readiness.ts). The texts name the node, because other nodes display them too.
  */
 
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
+import type { MeshSettings } from '../../mesh/membership/settings.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { majorityOf } from '../../raft/majority.ts'
 import type { ServiceProblem } from '../../redis/session/mesh-interface.ts'
 import { formatList } from '../../runtime/log/operator-log.ts'
+import type { Pool } from '../../transport/pool.ts'
 import { diskProblem } from '../management/disk-problems.ts'
 import { storesWrites } from './served-slots.ts'
 
-interface ProblemDeps extends Pick<MeshServices, 'peerStatuses' | 'pool' | 'roles' | 'selfId' | 'settings'> {
+interface ProblemDeps {
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly settings: MeshSettings
   readonly eventLog: Pick<MeshEventLog, 'names'>
 }
 

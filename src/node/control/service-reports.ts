@@ -4,9 +4,9 @@
  * A report is sent at the tick after it changes (readiness.ts), so an idle mesh sends none. It travels on the link that requests
  * use, rather than by gossip. Having a peer's report therefore also shows that requests can reach the peer.
  */
-import type { MeshServices } from '../../mesh/services/services.ts'
+
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Topic } from '../../transport/announcements.ts'
+import type { Announcements, Topic } from '../../transport/announcements.ts'
 
 export interface ServiceReport {
   /** A bitmap of the slots that the node serves as their primary. */
@@ -16,7 +16,9 @@ export interface ServiceReport {
   readonly isReady: boolean
 }
 
-export type ServiceReportsDeps = Pick<MeshServices, 'announcements'>
+export interface ServiceReportsDeps {
+  readonly announcements: Announcements
+}
 
 export class ServiceReports {
   /** Increases whenever a peer's report arrives or is dropped. */

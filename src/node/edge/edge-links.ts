@@ -7,15 +7,23 @@
  */
 
 import { encodeMembers } from '../../mesh/membership/member-list.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
 import { INITIAL_ORDER } from '../../mesh/replication/store/database-order.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { edgesChanged } from '../../runtime/log/edge-messages.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 
-export type EdgeLinksDeps = Pick<MeshServices, 'clock' | 'members' | 'node' | 'space'>
+export interface EdgeLinksDeps {
+  readonly clock: MeshClock
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly space: Keyspace
+}
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
 const LOG_INTERVAL_MS = 10_000

@@ -12,15 +12,21 @@
 import type { Address } from '../../../gossip/index.ts'
 import { bestOf, decodeMemberList, type MemberList } from '../../mesh/membership/member-list.ts'
 import type { MemberSource } from '../../mesh/membership/member-source.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import type { MemberLiveness } from '../../mesh/replication/roles/slot-roles.ts'
 import { isDatabaseOrder } from '../../mesh/replication/store/database-order.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import type { Discovery } from '../../redis/session/mesh-interface.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import * as messages from '../../runtime/log/edge-messages.ts'
 import type { OperatorLog } from '../../runtime/log/operator-log.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { SeedDialer } from './seed-dialer.ts'
 
@@ -34,11 +40,18 @@ export interface EdgeCallbacks extends OperatorLog {
   announcedPrimaryId(): string | undefined
 }
 
-export type EdgeDeps = EdgeCallbacks &
-  Pick<
-    MeshServices,
-    'pauses' | 'clock' | 'handlers' | 'members' | 'node' | 'onMembers' | 'peerStatuses' | 'pool' | 'soon'
-  >
+export interface EdgeDeps extends EdgeCallbacks {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
+  onMembers(canDialChanged: boolean): void
+  soon(run: () => void): void
+}
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
 const LINK_WAIT_MS = 1500

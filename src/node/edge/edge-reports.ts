@@ -6,8 +6,10 @@
  * Nothing is sent until an operator asks. An edge node may be frozen or compromised, so each link has at most one
  * request in flight and one small, validated report, which is only displayed and never affects the mesh's health.
  */
+
 import { Buffer } from 'node:buffer'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { MeshSettings } from '../../mesh/membership/settings.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { printable } from '../../redis/stats/key-prefix.ts'
 import { largestMissCounts, type MissCount } from '../../redis/stats/miss-reasons.ts'
 import { compareNames } from '../../runtime/log/member-messages.ts'
@@ -15,6 +17,8 @@ import type { Clock } from '../../runtime/scheduling/clock.ts'
 import type { Pause } from '../../runtime/scheduling/pause.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY, NO_DEADLINE } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import {
   type CacheReport,
@@ -81,7 +85,9 @@ export abstract class EdgeListCollector {
   }
 }
 
-export interface EdgeReportsDeps extends Pick<MeshServices, 'handlers' | 'node'> {
+export interface EdgeReportsDeps {
+  readonly handlers: Verbs
+  readonly node: NodeState
   readonly edgeLinks: Pick<EdgeLinks, 'all'>
 }
 
@@ -146,7 +152,11 @@ export class EdgeReports extends EdgeListCollector {
   }
 }
 
-export interface EdgeReporterDeps extends Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'settings'> {
+export interface EdgeReporterDeps {
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly settings: MeshSettings
   readonly edge: Pick<EdgeNode, 'gatewayId'>
   cacheReport(): CacheReport
   missCounts(): MissCount[]

@@ -26,8 +26,9 @@
 import { compareFitness } from '../../mesh/membership/primary-ranking.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { takingOver } from '../../runtime/log/failover-messages.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { isRelapse, Probation, probationMs } from '../../runtime/scheduling/probation.ts'
 import type { Failover } from './failover.ts'
 import {
@@ -40,7 +41,9 @@ import {
   type SymptomDeps,
 } from './symptoms.ts'
 
-export interface AutomaticFailoverDeps extends SymptomDeps, Pick<MeshServices, 'node' | 'pauses'> {
+export interface AutomaticFailoverDeps extends SymptomDeps {
+  readonly node: NodeState
+  readonly pauses: PauseDetector
   readonly eventLog: MeshEventLog
   readonly failover: Failover
 }

@@ -16,26 +16,32 @@
  *
  * An idle mesh measures nothing.
  */
-import type { MeshServices } from '../../mesh/services/services.ts'
+
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { PeerPort } from '../../mesh/replication/peer-port.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../mesh/replication/writes/log-writer.ts'
 import { peersForMajority } from '../../raft/majority.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
 
-export interface CommitTimesDeps
-  extends Pick<
-    MeshServices,
-    | 'logWriter'
-    | 'clock'
-    | 'replication'
-    | 'handlers'
-    | 'isPeerAlive'
-    | 'node'
-    | 'pauses'
-    | 'peers'
-    | 'roles'
-    | 'selfId'
-    | 'wake'
-  > {
+export interface CommitTimesDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly logWriter: LogWriter
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly peers: PeerPort
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly selfId: string
+  /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
+  isPeerAlive(peerId: string): boolean
+  wake(): void
   /** How long a commit currently waits for this node's disk. */
   syncMs(): number
 }

@@ -23,6 +23,9 @@
  *   B           wins the election, and replies to C.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import {
   encodePreference,
   type FailoverReason,
@@ -31,17 +34,19 @@ import {
 import { compareFitness } from '../../mesh/membership/primary-ranking.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { peersForMajority } from '../../raft/majority.ts'
 import type { FailoverResult } from '../../redis/session/mesh-interface.ts'
 import { newPreferredPrimary, FAILOVER_REFUSALS as REFUSALS } from '../../runtime/log/failover-messages.ts'
 import { EMPTY_BODY, type PeerChannel } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
 
-export interface FailoverDeps
-  extends CommitTimesDeps,
-    Pick<MeshServices, 'members' | 'membership' | 'peerStatuses' | 'pool'> {
+export interface FailoverDeps extends CommitTimesDeps {
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
   readonly eventLog: MeshEventLog
 }
 

@@ -2,16 +2,24 @@
  * The signs that a node would serve badly as a primary. These functions judge the present moment and keep no state.
  * automatic-failover.ts decides whether a symptom has lasted long enough, and what to do about it.
  */
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import { comparePriorities } from '../../mesh/placement/priority.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { majorityOf } from '../../raft/majority.ts'
+import type { Pool } from '../../transport/pool.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { SIGNIFICANT_DIFFERENCE_MS } from './failover.ts'
 
-export type SymptomDeps = Pick<
-  MeshServices,
-  'replication' | 'members' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'
->
+export interface SymptomDeps {
+  readonly members: MeshMembers
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly selfId: string
+}
 
 /**
  * What an owner sees in its own links:

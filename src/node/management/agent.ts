@@ -4,20 +4,26 @@
  */
 
 import { Buffer } from 'node:buffer'
+import type { Membership } from '../../../gossip/index.ts'
 import { meshWideFingerprints } from '../../config/index.ts'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { MeshSettings } from '../../mesh/membership/settings.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { LatencyBuckets } from '../../redis/stats/latency-buckets.ts'
 import type { MissCount } from '../../redis/stats/miss-reasons.ts'
-import type { Clock } from '../../runtime/scheduling/clock.ts'
+import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { certificateProblems } from '../../transport/certificate-problems.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
 import type { EdgeListCollector } from '../edge/edge-reports.ts'
@@ -29,11 +35,14 @@ import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
 import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
-export interface ManagedMesh
-  extends Pick<
-    MeshServices,
-    'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles' | 'settings'
-  > {
+export interface ManagedMesh {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly pool: Pool
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly edgeReports: EdgeListCollector
   readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
@@ -42,7 +51,7 @@ export interface ManagedMesh
   readonly relayedLinks: { list(): NodeCondition['relayedLinks'] }
   readonly udpProbes: UdpProbes
   readonly eviction: { readonly isFull: boolean }
-  readonly replication: MeshServices['replication']
+  readonly replication: MeshReplication
 
   possibleLossMs(): number
   cacheReport(): CacheReport

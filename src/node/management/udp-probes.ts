@@ -4,11 +4,16 @@
  *
  *   "probe from " | sender id
  */
+
 import { Buffer } from 'node:buffer'
-import type { MeshServices } from '../../mesh/services/services.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { MeshDatagrams } from '../../transport/datagrams.ts'
 
-export interface UdpProbesDeps extends Pick<MeshServices, 'clock' | 'peerStatuses' | 'selfId'> {
+export interface UdpProbesDeps {
+  readonly clock: MeshClock
+  readonly peerStatuses: PeerStatuses
+  readonly selfId: string
   readonly datagrams: MeshDatagrams
 }
 

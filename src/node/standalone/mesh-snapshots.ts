@@ -13,22 +13,31 @@
  * node or its link.
  */
 
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
+import type { ForwardProtocol } from '../../mesh/routing/forwarding/forward-protocol.ts'
 import { isSinglePrimary } from '../../mesh/routing/forwarding/slot-rule.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { peersForMajority } from '../../raft/majority.ts'
+import type { NodeState } from '../../redis/session/node-state.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type Failed, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { Snapshots } from './snapshots.ts'
 import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots.ts'
 
-export interface MeshSnapshotsDeps
-  extends Pick<
-    MeshServices,
-    'replication' | 'handlers' | 'node' | 'pool' | 'forwardProtocol' | 'roles' | 'selfId' | 'wake'
-  > {
+export interface MeshSnapshotsDeps {
+  readonly forwardProtocol: ForwardProtocol
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly snapshots: Snapshots
+  wake(): void
 }
 
 /** A snapshot on this node. */

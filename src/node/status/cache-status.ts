@@ -12,7 +12,7 @@ import type { CacheReport, ReplyCacheReport } from '../management/cache-reports.
 import { metrics } from '../metrics/mesh-metrics.ts'
 import type { MeshRouting } from '../wiring/routing.ts'
 
-interface CacheStatusDeps {
+export interface CacheStatusDeps {
   readonly node: { readonly state: NodeState }
   readonly pool: Pool
   readonly roles: SlotRoles

@@ -1,45 +1,29 @@
 /**
- * Creates a node's link pool and dispatches link up and down events to its components. Data nodes and edge nodes have
+ * Dispatches link up and down events to the components of a node. Data nodes and edge nodes have
  * separate handlers.
  */
 
+import type { Membership } from '../../../gossip/index.ts'
+import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
 import type { FailureDetection } from '../../mesh/services/failure-detection.ts'
 import type { MeshObservers } from '../../mesh/services/observers.ts'
 import type { MeshPubsub } from '../../mesh/services/pubsub.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import { assertionFailed } from '../../runtime/assertion.ts'
-import { IDLE_PEER_TIMEOUT_MS } from '../../runtime/scheduling/timings.ts'
-import type { Zlib } from '../../transport/compression.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { Announcements } from '../../transport/announcements.ts'
 import type { MeshDatagrams } from '../../transport/datagrams.ts'
 import type { Link } from '../../transport/link.ts'
-import type { PoolOptions } from '../../transport/pool.ts'
-import { Pool } from '../../transport/pool.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
-import type { MeshPorts } from '../../transport/wires.ts'
 import type { EdgeLinks } from '../edge/edge-links.ts'
 import type { EdgeNode } from '../edge/edge-node.ts'
-import { edgePolicyOf } from '../edge/edge-policy.ts'
-import { linkCompression } from './link-compression.ts'
 import type { MeshRouting } from './routing.ts'
 
-export type PoolCallbacks = Required<Pick<PoolOptions, 'events' | 'isBusy' | 'meshes'>> & {
-  lastHeartbeatMs(peerId: string): number
-}
-
-interface PoolPorts extends MeshPorts, Pick<PoolOptions, 'relayEncryption' | 'wires'> {
-  readonly zlib?: Zlib | undefined
-}
-
-interface PoolDeps
-  extends PoolCallbacks,
-    Pick<MeshServices, 'clock' | 'handlers' | 'node' | 'settings' | 'wake'> {
-  readonly busAddress: string
-}
-
-interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'peerStatuses'> {
+interface EdgeLinkDeps {
+  readonly clock: MeshClock
+  readonly peerStatuses: PeerStatuses
   readonly catalogs: MeshCatalogs
   readonly observers: MeshObservers
   readonly replication: MeshReplication
@@ -47,46 +31,16 @@ interface EdgeLinkDeps extends Pick<MeshServices, 'announcements' | 'clock' | 'p
   readonly scripts: MeshScripts
 }
 
-interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'membership' | 'onMembers' | 'pool'> {
+interface LinkDeps extends EdgeLinkDeps {
+  readonly announcements: Announcements
+  readonly membership: Membership
   readonly datagrams: MeshDatagrams
   readonly failureDetection: FailureDetection
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly pubsub: MeshPubsub
-}
-
-export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
-  const { cluster, id, isEdge, keys, layout } = deps.settings
-  return new Pool({
-    ports,
-    wires: ports.wires,
-    relayEncryption: ports.relayEncryption,
-    // An edge node belongs to no mesh, so it cannot conflict with this one.
-    meshes: { ...deps.meshes, admits: (peer, mesh) => peer.isEdge || deps.meshes.admits(peer, mesh) },
-    edgePolicy: edgePolicyOf(deps.node),
-    verbs: deps.handlers,
-    pause: deps.node.pause,
-    pausableMs: deps.clock.pausableMs,
-    wake: deps.wake,
-    identity: {
-      cluster,
-      id,
-      generation: deps.node.startedMs,
-      address: deps.busAddress,
-      isEdge,
-      isTracing: deps.node.spans !== null,
-      keys,
-      compression: linkCompression(deps.settings, ports.zlib),
-      layout,
-    },
-    log: deps.node.log,
-    isBusy: deps.isBusy,
-    hasHeartbeat: (peerId) => deps.clock.monotonicMs() - deps.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
-    onFault: (error) => {
-      throw error
-    },
-    events: deps.events,
-  })
+  /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
+  onMembers(canDialChanged: boolean): void
 }
 
 export function linkEvents(deps: LinkDeps): PoolEvents {

@@ -2,13 +2,16 @@
  * Tells the components that are built on replication when the role of this node or its databases change.
  */
 
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { MeshTime } from '../../mesh/membership/mesh-time.ts'
 import type { MeshReplication, ReplicationListeners } from '../../mesh/replication/mesh-replication.ts'
+import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
+import type { Forwards } from '../../mesh/routing/forwarding/forwards.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { ReplicaWaits } from '../../mesh/services/replica-waits.ts'
-import type { MeshServices } from '../../mesh/services/services.ts'
 import type { MeshTracking } from '../../mesh/services/tracking.ts'
 import {
   conflictingHistories,
@@ -17,14 +20,21 @@ import {
   HISTORY_DISCARDED,
   UNCONFIRMED_WRITES,
 } from '../../runtime/log/failover-messages.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { Pool } from '../../transport/pool.ts'
 import type { OtherMeshes } from '../control/other-meshes.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
 import type { Node } from '../standalone/node.ts'
 import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
-export interface ReplicationObservers
-  extends Pick<MeshServices, 'clock' | 'forwards' | 'members' | 'meshTime' | 'pool' | 'roles' | 'wake'> {
+export interface ReplicationObservers {
+  readonly clock: MeshClock
+  readonly forwards: Forwards
+  readonly members: MeshMembers
+  readonly meshTime: MeshTime
+  readonly pool: Pool
+  readonly roles: SlotRoles
   readonly node: Node
   readonly replication: MeshReplication
   readonly catalogs: MeshCatalogs
@@ -35,6 +45,7 @@ export interface ReplicationObservers
   readonly readiness: MeshReadiness
   readonly replicaWaits: ReplicaWaits
   readonly routing: MeshRouting
+  wake(): void
   forgetOrderedCatalogs(): void
 }
 

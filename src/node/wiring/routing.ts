@@ -2,9 +2,11 @@
  * Wires together the components that decide where requests run: the router, forwarding, parked and blocking requests,
  * and scatter-gather across nodes.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { policyRules } from '../../config/index.ts'
 import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { PrimaryLease } from '../../mesh/replication/reads/primary-lease.ts'
 import { PENDING, type SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { BlockingRequests } from '../../mesh/routing/blocking/blocking-requests.ts'
@@ -13,33 +15,51 @@ import { ForwardProtocol, type ProtocolDeps } from '../../mesh/routing/forwardin
 import { ForwardSpans } from '../../mesh/routing/forwarding/forward-spans.ts'
 import { NO_OWNERS, Parking, timeoutErrorFor } from '../../mesh/routing/forwarding/parking.ts'
 import { TOO_MANY_WAITING } from '../../mesh/routing/forwarding/refusals.ts'
+import { RequestWriter } from '../../mesh/routing/forwarding/request-writer.ts'
 import type { RouterSettings } from '../../mesh/routing/forwarding/router-settings.ts'
-import type { RoutingDeps } from '../../mesh/routing/forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../../mesh/routing/forwarding/signals.ts'
-import {
-  InternalCommands,
-  type InternalCommandsDeps,
-} from '../../mesh/routing/internal-commands/internal-commands.ts'
+import type { SubRequestDeps } from '../../mesh/routing/forwarding/sub-request-sender.ts'
+import { SubRequestSender } from '../../mesh/routing/forwarding/sub-request-sender.ts'
+import { InternalCommands } from '../../mesh/routing/internal-commands/internal-commands.ts'
 import { CacheSubscribers } from '../../mesh/routing/reply-cache/cache-subscribers.ts'
 import { ReplyCache } from '../../mesh/routing/reply-cache/reply-cache.ts'
 import { type FullOwners, Router, type RouterDeps } from '../../mesh/routing/router.ts'
 import { ScatterGather } from '../../mesh/routing/scatter-gather.ts'
+import type { Dispatch } from '../../redis/commands/dispatch.ts'
 import { useConfiguredLevels } from '../../redis/session/consistency.ts'
 import type { Level } from '../../redis/session/consistency-level.ts'
 import { ConsistencyPolicy } from '../../redis/session/consistency-policy.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Session } from '../../redis/session/session.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
 import { FrameContexts } from '../../transport/frame-contexts.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 
-export interface MeshRoutingDeps
-  extends Omit<ProtocolDeps, 'tracer'>,
-    Pick<InternalCommandsDeps, 'watchHistory'>,
-    Pick<RouterDeps, 'evictionSettings' | 'broadcastsMessages' | 'scriptsNeedLinks'>,
-    Pick<RoutingDeps, 'logWriter' | 'readRounds'> {
-  readonly members: MeshMembers
+export interface MeshRoutingDeps {
+  readonly clock: MeshClock
+  readonly dispatch: Dispatch
   readonly eviction: FullOwners
-  readonly primaryLease: PrimaryLease
+  readonly evictionSettings: RouterDeps['evictionSettings']
+  readonly executor: ProtocolDeps['executor']
+  readonly handlers: Verbs
+  readonly members: MeshMembers
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly pool: Pool
+  readonly queuesWhileDialing: boolean
+  readonly broadcastsMessages: boolean
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly scriptsNeedLinks: boolean
+  readonly selfId: string
+  readonly space: Keyspace
+  /** Calls `run` after the current event loop iteration, once no long-running script is active. */
+  soon(run: () => void): void
+  wake(): void
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -97,66 +117,219 @@ export class MeshRouting {
   readonly replyCache: ReplyCache
   readonly cacheSubscribers: CacheSubscribers
   readonly router: Router
-  readonly #roles: SlotRoles
+  readonly #deps: MeshRoutingDeps
+  readonly #settings: RouterSettings
   #resumeCount = 0
 
-  constructor(baseDeps: MeshRoutingDeps) {
-    const { clock, executor, handlers, members, node, pool, roles } = baseDeps
-    this.#roles = roles
-    this.primaryLease = baseDeps.primaryLease
-    const tracer =
-      node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
-    this.forwardProtocol = new ForwardProtocol({ ...baseDeps, tracer }, this.#requestListeners())
-    const run = (session: Session, args: Args): void => this.forwardProtocol.resume(session, args)
+  constructor(deps: MeshRoutingDeps) {
+    const { clock, evictionSettings, handlers, members, node, pool, roles, soon, space } = deps
+    const { primaryLease, readRounds } = deps.replication
+    const { call } = deps.executor
+    this.#deps = deps
+    this.primaryLease = primaryLease
+    this.forwardProtocol = this.#createForwardProtocol()
     this.parking = new Parking(
-      run,
-      (session, slot, refusal) => failParked(baseDeps, session, slot, refusal),
+      this.#resume,
+      (session, slot, refusal) => failParked(deps, session, slot, refusal),
       clock.pausableMs,
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === PENDING),
-      () => baseDeps.soon(() => this.parking.releasePostponed(node.pause)),
+      () => soon(() => this.parking.releasePostponed(node.pause)),
     )
-    const settings: RouterSettings = {
+    this.#settings = {
       redirects: false,
       allowsStaleReads: false,
       replyBytesMax: 0,
       policy: null,
       clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
     }
-    watchConfig(node, settings)
-    const deps = {
-      ...baseDeps,
+    watchConfig(node, this.#settings)
+    this.internalCommands = this.#createInternalCommands()
+    this.scatterGather = new ScatterGather(this.#createSubRequests(), this.internalCommands)
+    this.blockingRequests = this.#createBlockingRequests()
+    deps.pauses.subscribe({ onResumed: () => this.#holdClients() })
+    this.replyCache = this.#createReplyCache()
+    this.cacheSubscribers = new CacheSubscribers({
+      call,
+      clock,
+      evictionSettings,
+      handlers,
+      node,
+      pool,
+      readRounds,
+      roles,
+      space,
+    })
+    this.router = this.#createRouter()
+  }
+
+  readonly #resume = (session: Session, args: Args): void => this.forwardProtocol.resume(session, args)
+
+  #createForwardProtocol(): ForwardProtocol {
+    const { clock, dispatch, executor, handlers, members, node, pool, queuesWhileDialing } = this.#deps
+    const { replication, roles, selfId, soon, space, wake } = this.#deps
+    const { grantedLeases, heldLeases, readRounds, receipts, replicaView } = replication
+    const tracer =
+      node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
+    return new ForwardProtocol(
+      {
+        clock,
+        dispatch,
+        executor,
+        grantedLeases,
+        handlers,
+        heldLeases,
+        node,
+        pool,
+        queuesWhileDialing,
+        readRounds,
+        receipts,
+        replicaView,
+        roles,
+        selfId,
+        soon,
+        space,
+        tracer,
+        wake,
+        fingerprint: () => members.placement.fingerprint,
+      },
+      this.#requestListeners(),
+    )
+  }
+
+  #createInternalCommands(): InternalCommands {
+    const { dispatch, executor, node, roles, space } = this.#deps
+    const { logWriter, primaryLease, readRounds, watchHistory } = this.#deps.replication
+    return new InternalCommands({
+      dispatch,
+      logWriter,
+      node,
+      primaryLease,
+      readRounds,
+      roles,
+      space,
+      watchHistory,
+      call: executor.call,
+      fencing: this.forwardProtocol.fencing,
+      parking: this.parking,
+      settings: this.#settings,
+    })
+  }
+
+  /** Each user gets its own, because the writer holds the request that is being built. */
+  #createSubRequests(): SubRequestDeps {
+    const { clock, dispatch, executor, handlers, node, pool, broadcastsMessages, roles } = this.#deps
+    const { replication, selfId, space, wake } = this.#deps
+    const { logWriter, replicaView } = replication
+    const { forwards, host } = this.forwardProtocol
+    return {
+      clock,
+      dispatch,
+      handlers,
+      logWriter,
+      node,
+      broadcastsMessages,
+      replicaView,
+      roles,
+      selfId,
+      wake,
+      call: executor.call,
+      groups: space.groups,
+      parking: this.parking,
+      peers: pool,
+      settings: this.#settings,
+      sender: new SubRequestSender({ clock, forwards, host, selfId }),
+      writer: new RequestWriter(),
+      formerRelayTo: (peerId) => pool.formerRelayTo(peerId),
+      onDatabasesChanged: () => this.replyCache.onDatabasesChanged(),
+    }
+  }
+
+  #createBlockingRequests(): BlockingRequests {
+    const { clock, executor, handlers, members, node, pool, roles } = this.#deps
+    const { replication, selfId, soon, wake } = this.#deps
+    const { receipts, replicaView } = replication
+    const { fencing, forwards, host, resolver } = this.forwardProtocol
+    return new BlockingRequests(
+      {
+        clock,
+        fencing,
+        forwards,
+        handlers,
+        host,
+        node,
+        receipts,
+        replicaView,
+        resolver,
+        roles,
+        selfId,
+        soon,
+        wake,
+        call: executor.call,
+        parking: this.parking,
+        peers: pool,
+        run: this.#resume,
+        onWaitResult: (peerId) => this.replyCache.onDataFrom(peerId),
+        formerRelayTo: (peerId) => pool.formerRelayTo(peerId),
+      },
+      this.#createSubRequests(),
+      {
+        lastMs: (peerId) => members.lastHeartbeatMs(peerId),
+        intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
+      },
+    )
+  }
+
+  #createReplyCache(): ReplyCache {
+    const { clock, executor, handlers, node, pool, replication, roles, space, wake } = this.#deps
+    return new ReplyCache({
+      clock,
+      handlers,
+      node,
+      pool,
+      roles,
+      space,
+      wake,
       call: executor.call,
       forwards: this.forwardProtocol.forwards,
-      fencing: this.forwardProtocol.fencing,
-      resolver: this.forwardProtocol.resolver,
-      host: this.forwardProtocol.host,
-      parking: this.parking,
-      settings,
-      run,
-      onDatabasesChanged: () => this.replyCache.onDatabasesChanged(),
-      onWaitResult: (peerId: string) => this.replyCache.onDataFrom(peerId),
-      formerRelayTo: (peerId: string) => pool.formerRelayTo(peerId),
-    }
-    this.internalCommands = new InternalCommands(deps)
-    this.scatterGather = new ScatterGather(deps, this.internalCommands)
-    this.blockingRequests = new BlockingRequests(deps, {
-      lastMs: (peerId) => members.lastHeartbeatMs(peerId),
-      intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
+      settings: this.#settings,
+      subRequests: this.scatterGather.subRequestDeps,
+      appliedCount: () => replication.replicaView.counters.applied,
     })
-    baseDeps.pauses.subscribe({ onResumed: () => this.#holdClients(baseDeps) })
-    this.replyCache = new ReplyCache({
-      ...this.scatterGather.subRequestDeps,
-      pool,
-      appliedCount: () => deps.replicaView.counters.applied,
-    })
-    this.cacheSubscribers = new CacheSubscribers(deps)
-    const { replyCache, scatterGather, blockingRequests } = this
-    this.router = new Router({
-      ...deps,
-      linkContext: pool.context,
-      replyCache,
-      scatterGather,
+  }
+
+  #createRouter(): Router {
+    const { eviction, evictionSettings, executor, node, pool, broadcastsMessages, replication } = this.#deps
+    const { roles, scriptsNeedLinks, selfId, soon, space } = this.#deps
+    const { grantedLeases, heldLeases, logWriter, primaryLease, readRounds, receipts, replicaView } =
+      replication
+    const { blockingRequests, parking, replyCache, scatterGather } = this
+    const { fencing, forwards } = this.forwardProtocol
+    return new Router({
       blockingRequests,
+      eviction,
+      evictionSettings,
+      fencing,
+      forwards,
+      grantedLeases,
+      heldLeases,
+      logWriter,
+      node,
+      parking,
+      primaryLease,
+      readRounds,
+      receipts,
+      broadcastsMessages,
+      replicaView,
+      replyCache,
+      roles,
+      scatterGather,
+      scriptsNeedLinks,
+      selfId,
+      soon,
+      space,
+      call: executor.call,
+      linkContext: pool.context,
+      settings: this.#settings,
     })
   }
 
@@ -189,7 +362,8 @@ export class MeshRouting {
    * connection and may have since written the same key through another node. The EOF is only read after its requests,
    * so they must not run yet. Closing a session discards its parked request.
    */
-  #holdClients({ clock, soon }: MeshRoutingDeps): void {
+  #holdClients(): void {
+    const { clock, soon } = this.#deps
     const resumeId = ++this.#resumeCount
     this.router.isThawing = true
     this.replyCache.onThaw()
@@ -212,7 +386,7 @@ export class MeshRouting {
     this.primaryLease.check()
     // Resume requests whose slots have a serving primary by now.
     if (this.parking.count > 0)
-      this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
+      this.release([...this.parking.slots].filter((slot) => this.#deps.roles.isServed(slot)))
     this.parking.onTick()
     this.replyCache.onTick(nowMs)
     this.cacheSubscribers.onTick(nowMs)

@@ -30,21 +30,33 @@
  * it saves outnumber those writes several times over.
  */
 
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { assertionFailed } from '../../../runtime/assertion.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import { LEASE_MS } from '../../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
+import type { PeerPort } from '../peer-port.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import { SERVING } from '../roles/slot-roles.ts'
 import type { LogWriter } from '../writes/log-writer.ts'
 import type { LeaseHolders } from '../writes/outbox.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
-export interface GrantedLeasesDeps extends MeshContext {
+export interface GrantedLeasesDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly peers: PeerPort
+  readonly roles: SlotRoles
+  readonly space: Keyspace
   readonly logWriter: LogWriter
+  wake(): void
   /** Whether the replica cannot acknowledge new writes yet. */
   isBehind(peerId: string): boolean
   /** Whether this primary could be replaced before a lease granted now expires (primary-lease.ts). */

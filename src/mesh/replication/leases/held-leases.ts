@@ -9,19 +9,30 @@
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */
 
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { CLOCK_RATE_MIN } from '../../../runtime/scheduling/clock.ts'
 import { LEASE_MS } from '../../../runtime/scheduling/timings.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
+import type { PeerPort } from '../peer-port.ts'
 import { KeyNames } from '../peer-port.ts'
 import type { ReplicaView } from '../reads/replica-view.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import { SERVING } from '../roles/slot-roles.ts'
 import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
-export interface HeldLeasesDeps extends MeshContext {
+export interface HeldLeasesDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly peers: PeerPort
+  readonly roles: SlotRoles
+  readonly space: Keyspace
   readonly pool: Pick<Pool, 'send'>
   readonly replicaView: ReplicaView
 }

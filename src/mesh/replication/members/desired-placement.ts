@@ -26,14 +26,18 @@ import { type Configuration, type Descriptor, membersOf } from '../../../raft/de
 import type { Membership } from '../../../raft/host.ts'
 import { type Member, type NodeId, nodeOf } from '../../../raft/member.ts'
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { MeshMembers } from '../../membership/members.ts'
 import { compareFitness, type Fitness } from '../../membership/primary-ranking.ts'
 import { weightOf } from '../../membership/settings.ts'
-import type { MeshContext } from '../context.ts'
 import type { ShardMap } from '../shard-map.ts'
 import { DesiredShards } from './desired-shards.ts'
 
-export interface DesiredPlacementDeps extends Pick<MeshContext, 'clock' | 'node' | 'selfId'> {
+export interface DesiredPlacementDeps {
+  readonly clock: MeshClock
+  readonly node: NodeState
+  readonly selfId: string
   readonly members: MeshMembers
   readonly shards: ShardMap
   linkedMember(nodeId: NodeId): Member | undefined

@@ -18,12 +18,14 @@
 import type { Configuration, ShardId } from '../../../raft/descriptor.ts'
 import { type Member, memberOf, type NodeId } from '../../../raft/member.ts'
 import { carriesEntries, type Header, type Message } from '../../../raft/messages.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import type { Link } from '../../../transport/link.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
 import { borrowBatch, PayloadSpan, Slabs } from '../store/payload-span.ts'
 import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
 import { Fragments } from '../wire/fragments.ts'
@@ -61,11 +63,15 @@ export interface LinkListeners {
   onSelfGone(isForgotten: boolean): void
 }
 
-export interface MemberLinksDeps
-  extends Pick<MeshContext, 'clock' | 'handlers' | 'node' | 'selfId' | 'space' | 'wake'> {
+export interface MemberLinksDeps {
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly selfId: string
+  readonly space: Keyspace
   readonly pool: Pool
   readonly directory: MemberDirectory
   readonly identities: MemberIdentities
+  wake(): void
   configurationOf(id: ShardId): Configuration | undefined
 }
 

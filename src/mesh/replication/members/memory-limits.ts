@@ -21,16 +21,21 @@ import { membersOf } from '../../../raft/descriptor.ts'
 import type { MemberMemory } from '../../../raft/host.ts'
 import { type NodeId, nodeOf } from '../../../raft/member.ts'
 import type { Shard } from '../../../raft/shard.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { formatMegabytes } from '../../../runtime/log/memory-messages.ts'
 import { Census } from '../../../store/eviction/census.ts'
 import { type Eviction, TOLERATED_RATIO } from '../../../store/eviction/eviction.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import { FIXED_BYTES } from '../../../store/keyspace.ts'
-import type { Topic } from '../../../transport/announcements.ts'
+import type { Announcements, Topic } from '../../../transport/announcements.ts'
 import type { MeshMembers } from '../../membership/members.ts'
-import type { MeshContext } from '../context.ts'
 import type { ShardMap } from '../shard-map.ts'
 
-export interface MemoryLimitsDeps extends Pick<MeshContext, 'announcements' | 'node' | 'selfId' | 'space'> {
+export interface MemoryLimitsDeps {
+  readonly announcements: Announcements
+  readonly node: NodeState
+  readonly selfId: string
+  readonly space: Keyspace
   readonly eviction: Eviction
   readonly members: MeshMembers
   readonly shards: ShardMap

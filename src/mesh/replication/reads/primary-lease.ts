@@ -16,12 +16,17 @@
 import { type Member, nodeOf } from '../../../raft/member.ts'
 import { reachedByQuorum } from '../../../raft/quorum.ts'
 import type { Shard } from '../../../raft/shard.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { PauseDetector } from '../../../runtime/scheduling/pause-detector.ts'
 import { LEASE_MS } from '../../../runtime/scheduling/timings.ts'
 import type { Pool } from '../../../transport/pool.ts'
-import type { MeshContext } from '../context.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import type { ShardMap } from '../shard-map.ts'
 
-export interface PrimaryLeaseDeps extends Pick<MeshContext, 'node' | 'pauses' | 'roles'> {
+export interface PrimaryLeaseDeps {
+  readonly node: NodeState
+  readonly pauses: PauseDetector
+  readonly roles: SlotRoles
   readonly pool: Pool
   readonly shards: ShardMap
 }

@@ -6,15 +6,14 @@
  */
 
 import { hasQuorum } from '../../../raft/quorum.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
-import type { MeshContext } from '../context.ts'
 import { nameOf } from '../peer-port.ts'
 import type { LogWriter, LogWriterDeps } from '../writes/log-writer.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
-export interface ReadRoundsDeps
-  extends Pick<LogWriterDeps, 'linkedMember' | 'replies' | 'shards' | 'wake'>,
-    Pick<MeshContext, 'node'> {
+export interface ReadRoundsDeps extends Pick<LogWriterDeps, 'linkedMember' | 'replies' | 'shards' | 'wake'> {
+  readonly node: NodeState
   readonly writer: LogWriter
 }
 

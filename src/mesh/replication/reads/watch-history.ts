@@ -15,14 +15,19 @@
  */
 
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { KeyState } from '../../../store/key-state.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import type { DatabaseObserver } from '../../../store/keyspace-observer.ts'
 import type { Tombstones } from '../../../store/tombstones.ts'
-import type { MeshContext } from '../context.ts'
 
-export interface WatchHistoryDeps extends Pick<MeshContext, 'clock' | 'node' | 'space'> {
+export interface WatchHistoryDeps {
+  readonly clock: MeshClock
+  readonly node: NodeState
+  readonly space: Keyspace
   readonly tombstones: Tombstones
 }
 

@@ -14,12 +14,13 @@ import type { ShardId } from '../../../raft/descriptor.ts'
 import { nodeOf } from '../../../raft/member.ts'
 import type { Shard } from '../../../raft/shard.ts'
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { TICK_MS } from '../../../runtime/scheduling/timings.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import type { Link } from '../../../transport/link.ts'
 import type { PeerChannel } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
 import type { ShardMap } from '../shard-map.ts'
 import { checked, count, list, nullable, record, text, u32 } from '../wire/codec.ts'
 import * as layouts from '../wire/layouts.ts'
@@ -37,8 +38,11 @@ export interface PrimaryNotice extends NoticeContent {
   readonly primaryId: string
 }
 
-export interface PrimaryNoticesDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'wake'> {
+export interface PrimaryNoticesDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
   readonly shards: ShardMap
+  wake(): void
   /** Whether a successor may soon lack the entries after this index. */
   isOutdated(shardId: ShardId, index: number): boolean
   onNotice(): void

@@ -8,17 +8,18 @@
 
 import type { Shard } from '../../../raft/shard.ts'
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshMembers } from '../../membership/members.ts'
 import { isShardedEpoch } from '../../placement/epoch.ts'
 import type { Placement } from '../../placement/placement.ts'
-import type { MeshContext } from '../context.ts'
 import { DesiredShards } from '../members/desired-shards.ts'
 import type { ShardHost, StepScope } from '../shard-host.ts'
 import { ALL_SLOTS } from '../shard-map.ts'
 import type { OwnersTable } from './owners-table.ts'
 import type { PrimaryNotice, PrimaryNotices } from './primary-notices.ts'
 import { ShardRoute, type ShardRouteDeps } from './shard-route.ts'
+import type { SlotRoles } from './slot-roles.ts'
 import { SERVING, type ShardRole } from './slot-roles.ts'
 import { voterTableOf } from './voter-table.ts'
 
@@ -32,11 +33,15 @@ export interface RoleListeners {
   onChanged(hasPrimaryChanged: boolean, haveVotersChanged: boolean): void
 }
 
-export interface RoleTrackerDeps extends Pick<MeshContext, 'clock' | 'roles' | 'selfId' | 'wake'> {
+export interface RoleTrackerDeps {
+  readonly clock: MeshClock
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly host: ShardHost
   readonly members: MeshMembers
   readonly notices: PrimaryNotices
   readonly pool: Pick<Pool, 'upLink'>
+  wake(): void
 }
 
 /** A route, as the table shows it. */
@@ -62,10 +67,13 @@ export class RoleTracker {
   #hasStaleVoters = false
 
   constructor(deps: RoleTrackerDeps, listeners: RoleListeners) {
+    const { clock, selfId, wake } = deps
     this.#deps = deps
     this.#listeners = listeners
     this.#routeDeps = {
-      ...deps,
+      clock,
+      selfId,
+      wake,
       noticeOf: (route) => this.#noticeOf(route),
       rankedIds: (route) => this.#rankedIds(route),
       isLinked: (route, nodeId) => this.#reachesVoterAt(route, nodeId),

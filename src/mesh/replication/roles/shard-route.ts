@@ -18,12 +18,15 @@ import { type Member, nodeOf } from '../../../raft/member.ts'
 import type { Primary } from '../../../raft/primary/primary.ts'
 import type { Shard } from '../../../raft/shard.ts'
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { LEASE_MS, TRANSITION_MS } from '../../../runtime/scheduling/timings.ts'
-import type { MeshContext } from '../context.ts'
 import type { PrimaryNotice } from './primary-notices.ts'
 import { ELSEWHERE, NO_PRIMARY, PENDING, SERVING, type ShardRole } from './slot-roles.ts'
 
-export interface ShardRouteDeps extends Pick<MeshContext, 'clock' | 'selfId' | 'wake'> {
+export interface ShardRouteDeps {
+  readonly clock: MeshClock
+  readonly selfId: string
+  wake(): void
   noticeOf(route: ShardRoute): PrimaryNotice | undefined
   /** The nodes that are likely to win an election, best first. They need not be voters. */
   rankedIds(route: ShardRoute): readonly string[]

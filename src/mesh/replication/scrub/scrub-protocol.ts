@@ -7,14 +7,20 @@
  *
  *   chunk          u32 position | u32 offset | u8 1 = a pending entry follows | u32 length | group | 4 f64 id
  */
+
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import { writeEntry } from '../../../store/entry-codec.ts'
 import type { Keyspace } from '../../../store/keyspace.ts'
 import { StreamId } from '../../../store/streams/stream-id.ts'
 import type { FrameOf, PeerChannel } from '../../../transport/link-ports.ts'
-import type { MeshContext } from '../context.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type KeyName, KeyNames, writeKeyName } from '../peer-port.ts'
 import { type Chunk, ChunkDigester } from './chunk-digest.ts'
+
+export interface ScrubRepliesDeps {
+  readonly handlers: Verbs
+  readonly space: Keyspace
+}
 
 /** The replica does not have the key at the requested term and version. */
 export const NO_DIGEST = -1
@@ -89,7 +95,7 @@ export class ScrubReplies {
   readonly #space: Keyspace
   readonly #digester: ChunkDigester
 
-  constructor({ handlers, space }: Pick<MeshContext, 'handlers' | 'space'>) {
+  constructor({ handlers, space }: ScrubRepliesDeps) {
     this.#space = space
     this.#digester = new ChunkDigester(space)
     handlers.bind('scrub-digests', (from, frame) => this.#onDigests(from, frame))

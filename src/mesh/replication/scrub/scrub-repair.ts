@@ -4,21 +4,36 @@
  * is hinted for absent owners. A copy never changes without a version change.
  */
 
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import type { EffectLog } from '../../../store/effects/effect-log.ts'
 import { readEntry } from '../../../store/entry-codec.ts'
 import type { Keyspace } from '../../../store/keyspace.ts'
 import { writePayload } from '../../../store/rdb/write-value.ts'
 import { payloadBytesMax } from '../../../transport/frame.ts'
 import type { OutcomeOf } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
+import type { PeerPort } from '../peer-port.ts'
 import { type SlottedKey, writeKeyName } from '../peer-port.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import { SERVING } from '../roles/slot-roles.ts'
 import type { LogWriter } from '../writes/log-writer.ts'
 import { findEntry } from './scrub-protocol.ts'
 
-export interface ScrubContext extends MeshContext {
+export interface ScrubContext {
+  readonly clock: MeshClock
+  readonly effects: EffectLog
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly peers: PeerPort
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly space: Keyspace
   readonly logWriter: Pick<LogWriter, 'flush' | 'forgetTouched'>
+  /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
+  isPeerAlive(peerId: string): boolean
 }
 
 /** Remaining quota for backups of replaced values in one run of `hypercache repair --deep`. */

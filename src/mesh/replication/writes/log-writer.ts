@@ -12,9 +12,10 @@ import type { Member } from '../../../raft/member.ts'
 import type { PrimaryTerm } from '../../../redis/scripting/ordered-catalog.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
-import type { EffectRoute } from '../../../store/effects/effect-log.ts'
+import type { EffectLog, EffectRoute } from '../../../store/effects/effect-log.ts'
 import { writeRemovalOf } from '../../../store/effects/full-entries.ts'
-import type { MeshContext } from '../context.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import type { ShardMap } from '../shard-map.ts'
 import { finishBatch } from '../store/batch-layout.ts'
 import { takeBatch } from '../store/payload-span.ts'
@@ -25,9 +26,13 @@ import type { PendingReplies } from './pending-replies.ts'
 import type { ReceiptWriter } from './receipts.ts'
 import type { Barrier } from './reply-barrier.ts'
 
-export interface LogWriterDeps extends Pick<MeshContext, 'effects' | 'roles' | 'space' | 'wake'> {
+export interface LogWriterDeps {
+  readonly effects: EffectLog
+  readonly roles: SlotRoles
+  readonly space: Keyspace
   readonly replies: PendingReplies
   readonly shards: ShardMap
+  wake(): void
   isUnlogged(): boolean
   linkedMember(nodeId: string): Member | undefined
   /** Sends the entries that have been proposed. */
@@ -301,9 +306,10 @@ export class LogWriter implements EffectRoute {
   }
 
   #createBatch(slot: number): OpenBatch {
-    const { shards } = this.#deps
+    const { isUnlogged, roles, shards } = this.#deps
     const batch = new OpenBatch(shards.at(slot)!, {
-      ...this.#deps,
+      isUnlogged,
+      roles,
       onReady: (messages, position) => this.messages.onReady(messages, position),
     })
     this.batches.push(batch)

@@ -13,9 +13,9 @@ import { peersForMajority } from '../../../raft/majority.ts'
 import type { Member } from '../../../raft/member.ts'
 import type { Append, Message, ShardMessage } from '../../../raft/messages.ts'
 import type { Shard } from '../../../raft/shard.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { Pool } from '../../../transport/pool.ts'
-import type { MeshContext } from '../context.ts'
 import type { Envelope, LinkedMember, MemberLinks } from '../members/member-links.ts'
 
 /** The calls from the log to leases/granted-leases.ts, while replicas serve reads under a lease. */
@@ -28,9 +28,11 @@ export interface LeaseHolders {
   visibleIndexFor(peerId: string): number
 }
 
-export interface OutboxDeps extends Pick<MeshContext, 'clock' | 'wake'> {
+export interface OutboxDeps {
+  readonly clock: MeshClock
   readonly pool: Pool
   readonly links: MemberLinks
+  wake(): void
   shardWithId(id: ShardId): Shard
   leaseHolders(): LeaseHolders | null
   /** Called before entries are sent to a node. */

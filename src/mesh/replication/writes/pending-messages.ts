@@ -21,13 +21,14 @@
 
 import type { Shard } from '../../../raft/shard.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
-import type { MeshContext } from '../context.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import { mayWrite, type ShardRole } from '../roles/slot-roles.ts'
 import { messagesOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/payload-span.ts'
 import type { MessagePosition } from './message-codec.ts'
 
-export interface PendingMessagesDeps extends Pick<MeshContext, 'roles'> {
+export interface PendingMessagesDeps {
+  readonly roles: SlotRoles
   readonly onReady: (messages: Buffer, position: MessagePosition | undefined) => void
   isUnlogged(): boolean
 }

@@ -10,9 +10,9 @@
 import { ObjectPool } from '../../../../resp/index.ts'
 import type { Primary } from '../../../raft/primary/primary.ts'
 import type { Shard } from '../../../raft/shard.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { dropFirst, retain } from '../../../runtime/scheduling/reused-lists.ts'
 import { slowestBytesPerMs } from '../../../transport/frame.ts'
-import type { MeshContext } from '../context.ts'
 import type { Demand } from './outbox.ts'
 import type { Barrier } from './reply-barrier.ts'
 
@@ -50,14 +50,14 @@ class WaitQueue {
 export class PendingReplies {
   readonly limits = { confirmMs: 2000 }
   readonly counters = { expired: 0, discarded: 0, readsRefused: 0 }
-  readonly #clock: MeshContext['clock']
+  readonly #clock: MeshClock
   /** Created on first use. A node is the primary of only a few shards. */
   readonly #queues: WaitQueue[] = []
   readonly #pool = new ObjectPool(POOL_SIZE_MAX, () => new Wait())
   #isSettling = false
   #expiredMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: MeshContext['clock']) {
+  constructor(clock: MeshClock) {
     this.#clock = clock
   }
 

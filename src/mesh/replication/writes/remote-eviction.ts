@@ -11,12 +11,28 @@
  */
 
 import { majorityOf } from '../../../raft/majority.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { Eviction, RemoteEvictor } from '../../../store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
-import type { Topic, TopicFields } from '../../../transport/announcements.ts'
+import type { Announcements, Topic, TopicFields } from '../../../transport/announcements.ts'
 import { EMPTY_BODY } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../context.ts'
+import type { PeerPort } from '../peer-port.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
+
+export interface MeshEvictionDeps {
+  readonly announcements: Announcements
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly peers: PeerPort
+  readonly roles: SlotRoles
+  /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
+  isPeerAlive(peerId: string): boolean
+  wake(): void
+}
 
 /** Several owners may ask a primary to free the same memory concurrently. Small batches limit over-eviction. */
 const BATCH_BYTES_MIN = 65_536
@@ -37,7 +53,7 @@ export class MeshEviction implements RemoteEvictor {
   readonly counters = { requested: 0 }
   pendingBytes = 0
   readonly #eviction: Eviction
-  readonly #deps: MeshContext
+  readonly #deps: MeshEvictionDeps
   /** Whether this node's lack of memory may cause evictions elsewhere. */
   readonly #sharesEvictions: () => boolean
   readonly #debts = new Map<string, EvictionDebt>()
@@ -47,7 +63,7 @@ export class MeshEviction implements RemoteEvictor {
   #isFull = false
   #isDiskFull = false
 
-  constructor(eviction: Eviction, deps: MeshContext, sharesEvictions: () => boolean) {
+  constructor(eviction: Eviction, deps: MeshEvictionDeps, sharesEvictions: () => boolean) {
     this.#sharesEvictions = sharesEvictions
     this.#eviction = eviction
     this.#deps = deps

@@ -10,11 +10,14 @@
  *   ahead by the bytes that it missed. It knows their number because a report travels in order with the effects.
  * - A new primary continues from the highest offset of the owners.
  */
-import type { Topic } from '../../../transport/announcements.ts'
-import type { MeshContext } from '../context.ts'
+import type { Announcements, Topic } from '../../../transport/announcements.ts'
+import type { SlotRoles } from '../roles/slot-roles.ts'
 import { SERVING } from '../roles/slot-roles.ts'
 
-export interface OffsetsDeps extends Pick<MeshContext, 'announcements' | 'roles' | 'selfId'> {
+export interface OffsetsDeps {
+  readonly announcements: Announcements
+  readonly roles: SlotRoles
+  readonly selfId: string
   /** The bytes of effects that this process has sent or received. */
   streamedBytes(): number
   /** True if the peer still lacks writes that this primary could not deliver. */

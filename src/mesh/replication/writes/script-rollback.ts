@@ -9,15 +9,16 @@
  */
 
 import { nodeOf } from '../../../raft/member.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Rollback } from '../../../redis/session/scripting.ts'
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 import { payloadBytesMax } from '../../../transport/frame.ts'
 import type { Pool } from '../../../transport/pool.ts'
-import type { MeshContext } from '../context.ts'
 import { effectsIn, flushedDatabaseOf } from '../store/encoded-effect.ts'
 import type { LogWriter } from './log-writer.ts'
 
-export interface ShardRollbackDeps extends Pick<MeshContext, 'node'> {
+export interface ShardRollbackDeps {
+  readonly node: NodeState
   readonly writer: LogWriter
   readonly pool: Pick<Pool, 'upLink'>
   /** Keeps the following requests from running. */

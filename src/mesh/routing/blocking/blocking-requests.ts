@@ -8,17 +8,34 @@
  *
  * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
  */
+
 import type { Args } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { DetachedWaiter } from '../../../redis/session/waiters.ts'
+import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
+import type { Fencing } from '../forwarding/fencing.ts'
+import type { Forwards } from '../forwarding/forwards.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
-import { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
-import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
+import type { Resolver } from '../forwarding/resolver.ts'
+import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
+import type { LocalWaitsDeps } from './local-waits.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits, readWaitMs } from './remote-waits.ts'
 import { type PeerHeartbeats, UndeliveredPops } from './undelivered-pops.ts'
+
+export interface BlockingRequestsDeps extends LocalWaitsDeps {
+  readonly call: Call
+  readonly fencing: Fencing
+  readonly forwards: Forwards
+  readonly replicaView: ReplicaView
+  readonly resolver: Resolver
+  readonly roles: SlotRoles
+  /** Called before a client gets the result of a request that was blocked at this peer. */
+  onWaitResult(peerId: string): void
+}
 
 const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
@@ -27,17 +44,28 @@ export class BlockingRequests {
   readonly served: LocalWaits
   readonly remote: RemoteWaits
   readonly undelivered: UndeliveredPops
-  readonly #deps: RoutingDeps
+  readonly #deps: BlockingRequestsDeps
   readonly #keys: RequestKeys
   readonly #movedSlots = new Set<number>()
 
-  constructor(deps: RoutingDeps, heartbeats: PeerHeartbeats) {
-    const writer = new RequestWriter()
-    const sender = new SubRequestSender(deps)
-    this.undelivered = new UndeliveredPops({ ...deps, groups: deps.space.groups, sender, writer }, heartbeats)
+  constructor(deps: BlockingRequestsDeps, subRequests: SubRequestDeps, heartbeats: PeerHeartbeats) {
+    const { clock, fencing, forwards, handlers, onWaitResult, peers, replicaView } = deps
+    const { resolver, roles, selfId, soon } = deps
+    const { writer } = subRequests
+    this.undelivered = new UndeliveredPops(subRequests, heartbeats)
     this.served = new LocalWaits(deps, this.undelivered)
     this.remote = new RemoteWaits({
-      ...deps,
+      clock,
+      fencing,
+      forwards,
+      handlers,
+      onWaitResult,
+      peers,
+      replicaView,
+      resolver,
+      roles,
+      selfId,
+      soon,
       writer,
       served: this.served,
     })

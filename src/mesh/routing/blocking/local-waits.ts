@@ -20,11 +20,16 @@
  */
 
 import type { Args } from '../../../../resp/index.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
+import type { Session } from '../../../redis/session/session.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import { EMPTY_BODY, type FailReason, type PeerIdentity } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { LogMark } from '../../replication/writes/logged-receipts.ts'
+import type { PeerPort } from '../../replication/peer-port.ts'
+import type { LoggedReceipts, LogMark } from '../../replication/writes/logged-receipts.ts'
 import { IS_BLOCKED, type ReceiptWriter, requestOfWait } from '../../replication/writes/receipts.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import {
@@ -36,12 +41,30 @@ import {
   withoutClient,
 } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
+import type { Parking } from '../forwarding/parking.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { takeSignal } from '../forwarding/signals.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'
 import { type PacedWait, WaitReplies } from './wait-replies.ts'
+
+export interface LocalWaitsDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  /** Runs sub-requests here as if another node had forwarded them. */
+  readonly host: ForwardedHost
+  readonly node: NodeState
+  readonly parking: Parking
+  readonly peers: PeerPort
+  readonly receipts: LoggedReceipts
+  readonly selfId: string
+  /** The relay next to the peer, if the link to it was relayed and is down. */
+  formerRelayTo(peerId: string): string | undefined
+  /** Runs a request that had to wait, with the hooks that normally surround a connection's batch of requests. */
+  run(session: Session, args: Args): void
+  soon(run: () => void): void
+  wake(): void
+}
 
 /**
  * Reports progress of a wait. If `isFinal`, `reply` is the final reply. Otherwise it is the rewritten request, or empty
@@ -114,7 +137,7 @@ export class LocalWaits {
   readonly limits = { perPeerMax: 16_384 }
   readonly counters = { refused: 0 }
   readonly replies: WaitReplies
-  readonly #deps: RoutingDeps
+  readonly #deps: LocalWaitsDeps
   readonly #host: ForwardedHost
   readonly #undelivered: UndeliveredPops
   readonly #byPeer = new Map<string, Map<number, ServedWait>>()
@@ -127,7 +150,7 @@ export class LocalWaits {
   /** The last report of the queued waits, and whether it was lost or a wait has begun since. */
   #report = { marks: [] as LogMark[], atMs: 0, isIncomplete: false }
 
-  constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
+  constructor(deps: LocalWaitsDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
     this.#deps = deps
     this.replies = new WaitReplies((run) => deps.soon(run))

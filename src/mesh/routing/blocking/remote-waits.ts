@@ -25,13 +25,20 @@ import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../../redis/session/reply-placeholder.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { UNBLOCKED_ERROR, type WaitCheck } from '../../../redis/session/waiters.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { ByteReader } from '../../../store/byte-writer.ts'
 import { NO_GENERATION } from '../../../transport/link-fencing.ts'
 import { EMPTY_BODY, type OutcomeOf } from '../../../transport/link-ports.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
+import type { PeerPort } from '../../replication/peer-port.ts'
+import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { LogMark } from '../../replication/writes/logged-receipts.ts'
+import type { Fencing } from '../forwarding/fencing.ts'
 import { clientFlagsOf, clientOf, headOf, writeLevelOf } from '../forwarding/forward-codec.ts'
 import { newMark } from '../forwarding/forward-frame.ts'
+import type { Forwards } from '../forwarding/forwards.ts'
 import {
   DISCARDED,
   errorReply,
@@ -41,15 +48,27 @@ import {
   UNREACHABLE,
 } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
+import type { Resolver } from '../forwarding/resolver.ts'
 import { isNotPrimary } from '../forwarding/signals.ts'
 import { parseRequest } from '../forwarding/sub-request-sender.ts'
 import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 
-export interface RemoteWaitsDeps extends RoutingDeps {
+export interface RemoteWaitsDeps {
+  readonly clock: MeshClock
+  readonly fencing: Fencing
+  readonly forwards: Forwards
+  readonly handlers: Verbs
+  readonly peers: PeerPort
+  readonly replicaView: ReplicaView
+  readonly resolver: Resolver
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly writer: RequestWriter
   readonly served: LocalWaits
+  /** Called before a client gets the result of a request that was blocked at this peer. */
+  onWaitResult(peerId: string): void
+  soon(run: () => void): void
 }
 
 interface Wait {

@@ -2,14 +2,20 @@
  * Holds back the requests that would change a large value while a sync encodes it (store/slices/slice-encoder.ts), and has the
  * rest of the value encoded meanwhile, one step in each event loop iteration.
  */
+
 import type { Args } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { SliceEncoders } from '../../../store/slices/slice-encoders.ts'
+import type { Parking } from './parking.ts'
 import { RequestKeys } from './request-keys.ts'
-import type { RoutingDeps } from './routing-deps.ts'
 
-type Deps = Pick<RoutingDeps, 'call' | 'parking' | 'soon'>
+interface Deps {
+  readonly call: Call
+  readonly parking: Parking
+  soon(run: () => void): void
+}
 
 export class EncodingWaits {
   readonly #deps: Deps

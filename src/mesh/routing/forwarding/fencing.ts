@@ -37,6 +37,7 @@
  *   A        thaws, is elected again later, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
 
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { CLOCK_RATE_MIN } from '../../../runtime/scheduling/clock.ts'
 import { PERMIT_WINDOW_MS } from '../../../runtime/scheduling/timings.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
@@ -49,9 +50,10 @@ import {
   type PeerChannel,
 } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type ReplyFields, verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
 import type { WritePermit } from './write-permit.ts'
 
@@ -78,9 +80,14 @@ export interface IssuedPermit {
 type FenceReason = 'byDeadline' | 'byLink' | 'byTerm'
 type FenceCallback = (reason: FenceReason) => void
 
-export interface FencingDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
+export interface FencingDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
   readonly readRounds: Pick<ReadRounds, 'confirm'>
+  wake(): void
 }
 
 /** One attempt to fence the writes that were sent to a peer before the attempt began. */

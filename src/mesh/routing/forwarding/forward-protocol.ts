@@ -13,12 +13,15 @@ import { Args, ObjectPool, SlabPool } from '../../../../resp/index.ts'
 import type { Dispatch } from '../../../redis/commands/dispatch.ts'
 import type { Executor } from '../../../redis/commands/execute.ts'
 import type { ScriptCache } from '../../../redis/scripting/script-cache.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { RequestRouter } from '../../../redis/session/request-router.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { denyAllUser, restrictUser, TRUSTED, type User } from '../../../redis/users/user.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { dropFirst } from '../../../runtime/scheduling/reused-lists.ts'
 import { FORWARD_DEADLINE_MS } from '../../../runtime/scheduling/timings.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import {
   type Callback,
   EMPTY_BODY,
@@ -29,11 +32,11 @@ import {
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type ReplyFields, verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
 import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { LoggedReceipts } from '../../replication/writes/logged-receipts.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
@@ -64,7 +67,13 @@ import { parseRequest, tryParseRequest } from './sub-request-sender.ts'
 import { unwrapRequest } from './user-wrapper.ts'
 import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 
-export interface ProtocolDeps extends MeshContext {
+export interface ProtocolDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly space: Keyspace
   /** If false, a request fails unless its link is up, and is retried. */
   readonly queuesWhileDialing: boolean
   readonly pool: Pool
@@ -76,6 +85,9 @@ export interface ProtocolDeps extends MeshContext {
   readonly grantedLeases: GrantedLeases
   readonly heldLeases: HeldLeases
   readonly tracer: ForwardTracer | null
+  /** Hash of the slot-to-owner assignment. */
+  fingerprint(): number
+  wake(): void
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
 }
@@ -123,8 +135,11 @@ export class ForwardProtocol {
   readonly #toSend: ServedFrame[] = []
   readonly #frames: ObjectPool<ServedFrame> = new ObjectPool(POOL_SIZE_MAX, () => {
     const { backlog, host, refused } = this
+    const { clock, grantedLeases, tracer } = this.#deps
     return new ServedFrame({
-      ...this.#deps,
+      clock,
+      grantedLeases,
+      tracer,
       backlog,
       host,
       refused,
@@ -142,14 +157,26 @@ export class ForwardProtocol {
   })
 
   constructor(deps: ProtocolDeps, listeners: RequestListeners) {
-    const { clock, executor, grantedLeases, pool, roles, space } = deps
+    const { clock, executor, grantedLeases, handlers, pool, readRounds } = deps
+    const { receipts, roles, selfId, space, wake } = deps
     this.#deps = deps
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
     this.fencing = new Fencing(deps)
-    this.resolver = new Resolver({ ...deps, onResolved: listeners.onResolved })
+    this.resolver = new Resolver({
+      clock,
+      grantedLeases,
+      handlers,
+      pool,
+      readRounds,
+      receipts,
+      roles,
+      selfId,
+      wake,
+      onResolved: listeners.onResolved,
+    })
     this.forwards = this.#makeForwards(deps, this.fencing)
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
@@ -184,9 +211,11 @@ export class ForwardProtocol {
   }
 
   #makeForwards(deps: ProtocolDeps, fencing: Fencing): Forwards {
-    const { node, pool, replicaView, roles, selfId } = deps
+    const { clock, node, pool, replicaView, roles, selfId, tracer, wake } = deps
     return new Forwards({
-      ...deps,
+      clock,
+      tracer,
+      wake,
       fencing,
       resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,

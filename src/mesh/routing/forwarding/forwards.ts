@@ -219,14 +219,20 @@ export class Forwards {
 
   constructor(ports: ForwardPorts) {
     this.#ports = ports
-    this.flow = new FlowControl({ ...ports, monotonicMs: ports.clock.monotonicMs })
+    const { clock, connectionOf, distanceMs, linkSerial, primaryId } = ports
+    this.flow = new FlowControl({ connectionOf, distanceMs, monotonicMs: clock.monotonicMs })
     this.order = new ClientOrder({
-      ...ports,
+      clock,
+      connectionOf,
+      primaryId,
       oldestInFlight: () => this.#oldestInFlight(),
       pendingCount: () => this.count,
     })
     this.fetcher = new ReplyFetcher({
-      ...ports,
+      clock,
+      connectionOf,
+      distanceMs,
+      linkSerial,
       fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
         const permit = ports.fencing.issue(peerId, PERMIT_WINDOW_MS)
         this.#fetchExpiresMs = Math.max(this.#fetchExpiresMs, permit.expiresMs)

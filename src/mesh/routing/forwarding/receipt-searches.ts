@@ -5,8 +5,8 @@
  * again, so a search that hits a limit has no result at all, rather than a partial one.
  */
 
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { isAfter } from '../../../transport/pending-requests.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import type { EntryReceipts } from '../../replication/writes/logged-receipts.ts'
 import {
   type FrameOrigin,
@@ -37,10 +37,10 @@ const OMIT_REPLIES_BYTES = 4 * 2 ** 20
 const RESULT_BYTES_MAX = 8 * 2 ** 20
 
 export class ReceiptSearches {
-  readonly #clock: MeshContext['clock']
+  readonly #clock: MeshClock
   readonly #queue: Search[] = []
 
-  constructor(clock: MeshContext['clock']) {
+  constructor(clock: MeshClock) {
     this.#clock = clock
   }
 

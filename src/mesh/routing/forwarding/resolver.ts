@@ -24,15 +24,17 @@
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
  */
 
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { PRIMARY_WAIT_MS } from '../../../runtime/scheduling/timings.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type PeerIdentity } from '../../../transport/link-ports.ts'
 import { isAfter } from '../../../transport/pending-requests.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { LoggedReceipts, LogMark } from '../../replication/writes/logged-receipts.ts'
 import {
   IS_BLOCKED,
@@ -44,11 +46,16 @@ import {
 import type { Frame } from './forward-frame.ts'
 import { ReceiptSearches, SEARCH_TIMEOUT_MS } from './receipt-searches.ts'
 
-export interface ResolverDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
+export interface ResolverDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly roles: SlotRoles
+  readonly selfId: string
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'request'>
   readonly readRounds: Pick<ReadRounds, 'confirm'>
   readonly grantedLeases: Pick<GrantedLeases, 'isHolding' | 'whenVisible'>
   readonly receipts: LoggedReceipts
+  wake(): void
   /** Called before replies are delivered that have bypassed the invalidations of the reply cache. */
   onResolved(): void
 }

@@ -4,9 +4,9 @@
  */
 
 import type { ObjectPool } from '../../../../resp/index.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { Correlation, FrameOf, PeerChannel } from '../../../transport/link-ports.ts'
 import type { ReplyFields } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { RefusedClients } from './client-order.ts'
 import type { EarlyReplies } from './early-replies.ts'
@@ -20,7 +20,8 @@ export const MALFORMED_FRAME = 'malformed forward frame'
 /** The reply fields used while no replica holds a read lease. */
 export const NO_LEASE: ReplyFields<'forward'> = [0, 0]
 
-interface ServedFrameDeps extends Pick<MeshContext, 'clock'> {
+interface ServedFrameDeps {
+  readonly clock: MeshClock
   readonly host: ForwardedHost
   readonly backlog: ReplyBacklog
   readonly refused: RefusedClients

@@ -3,15 +3,35 @@
  * immediately as if a peer had forwarded it. Parking, commit and refusal therefore work the same everywhere, and
  * the client's next request cannot overtake it.
  */
+
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
+import type { Dispatch } from '../../../redis/commands/dispatch.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { KeyGroups } from '../../../store/index/key-groups.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
+import type { PeerPort } from '../../replication/peer-port.ts'
+import type { ReplicaView } from '../../replication/reads/replica-view.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
 import { clientOf, headOf, rawRequestsOffset, replyOf, requestBody } from './forward-codec.ts'
 import { type ForwardItem, isFailover, NO_TRIES, type ReplyReceiver, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
+import type { Forwards } from './forwards.ts'
+import type { Parking } from './parking.ts'
 import { OUTCOME_UNKNOWN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
-import type { RoutingDeps } from './routing-deps.ts'
+import type { RouterSettings } from './router-settings.ts'
 import { isNotPrimary, takeSignal } from './signals.ts'
+
+export interface SubRequestSenderDeps {
+  readonly clock: MeshClock
+  readonly forwards: Forwards
+  /** Runs sub-requests here as if another node had forwarded them. */
+  readonly host: ForwardedHost
+  readonly selfId: string
+}
 
 export interface SubRequest {
   /** Copied when it is sent. */
@@ -27,10 +47,29 @@ export interface SubRequest {
   readonly clientFlags: number
 }
 
-export interface SubRequestDeps extends RoutingDeps {
+export interface SubRequestDeps {
+  readonly call: Call
+  readonly clock: MeshClock
+  readonly dispatch: Dispatch
+  readonly handlers: Verbs
+  readonly logWriter: LogWriter
+  readonly node: NodeState
+  readonly parking: Parking
+  readonly peers: PeerPort
+  /** If false, whatever may publish a message is forwarded to a primary. */
+  readonly broadcastsMessages: boolean
+  readonly replicaView: ReplicaView
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly settings: RouterSettings
   readonly groups: KeyGroups
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
+  /** The relay next to the peer, if the link to it was relayed and is down. */
+  formerRelayTo(peerId: string): string | undefined
+  /** Called before a client gets the reply to a flush or swap that another node ran on its behalf. */
+  onDatabasesChanged(): void
+  wake(): void
 }
 
 /** Receives the reply of a sub-request, and chooses a new node when the first one did not run it. */
@@ -48,10 +87,10 @@ export interface Caller {
 export type ReplyCallback = (reply: Buffer) => void
 
 export class SubRequestSender {
-  readonly #deps: RoutingDeps
+  readonly #deps: SubRequestSenderDeps
   readonly #host: ForwardedHost
 
-  constructor(deps: RoutingDeps) {
+  constructor(deps: SubRequestSenderDeps) {
     this.#deps = deps
     this.#host = withSmallBuffers(deps.host)
   }

@@ -8,11 +8,18 @@ import type { Call } from '../../../redis/commands/call.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import { needsWriteQuorum } from '../../../redis/commands/scripting/script-lookup.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { NOTHING } from '../../../redis/session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../../redis/session/session.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { PrimaryLease } from '../../replication/reads/primary-lease.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
+import type { LoggedReceipts } from '../../replication/writes/logged-receipts.ts'
 import {
   Barrier,
   type BarrierOwner,
@@ -23,16 +30,28 @@ import {
 import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, newItem } from './forward-frame.ts'
 import { Forwarded, writeErrorOf } from './forwarded-requests.ts'
+import type { Forwards } from './forwards.ts'
 import { STALE } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
-import type { RoutingDeps } from './routing-deps.ts'
+import type { RouterSettings } from './router-settings.ts'
 
 /** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
 const RETRY_BYTES_MAX = 16_384
 
 const POOL_SIZE_MAX = 1024
 
-export interface TurnBarriersDeps extends RoutingDeps {
+export interface TurnBarriersDeps {
+  readonly call: Call
+  readonly forwards: Forwards
+  readonly grantedLeases: GrantedLeases
+  readonly logWriter: LogWriter
+  readonly node: NodeState
+  readonly readRounds: ReadRounds
+  readonly receipts: LoggedReceipts
+  readonly roles: SlotRoles
+  readonly selfId: string
+  readonly settings: RouterSettings
+  readonly space: Keyspace
   /**
    * Refreshed before each turn. While the lease has lapsed, even reads at level ONE need confirmation from other
    * owners.

@@ -5,12 +5,15 @@
  *   MESH-CATALOG file TEXT        ACL LOAD, with the users from the file of the coordinator
  *   MESH-CATALOG password RULE    CONFIG SET requirepass, for a default user that has rules of its own
  */
+
 import { Args } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
 import { commandTableOf } from '../../../redis/commands/command-table.ts'
+import type { Dispatch } from '../../../redis/commands/dispatch.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { DISCARDED, NOT_PRIMARY, UNCOMMITTED, UNREACHABLE } from '../forwarding/refusals.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import {
   type ReplyCallback,
@@ -18,6 +21,12 @@ import {
   type SubRequestReceiver,
   tryParseRequest,
 } from '../forwarding/sub-request-sender.ts'
+
+export interface CatalogRequestDeps {
+  readonly call: Call
+  readonly dispatch: Dispatch
+  readonly node: NodeState
+}
 
 export const CATALOG = 'MESH-CATALOG'
 
@@ -48,7 +57,7 @@ export function sendCatalogRequest(
 
 /** `blocker` is the result of `InternalCommands.checkAdmission`. */
 export function runCatalogRequest(
-  deps: RoutingDeps,
+  deps: CatalogRequestDeps,
   session: Session,
   args: Args,
   blocker: string | undefined,

@@ -18,7 +18,9 @@ import type { Call } from '../../../redis/commands/call.ts'
 import { MAY_WRITE } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import { commandTableOf } from '../../../redis/commands/command-table.ts'
+import type { Dispatch } from '../../../redis/commands/dispatch.ts'
 import type { Resume } from '../../../redis/session/clients.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { Transaction } from '../../../redis/session/transaction.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
@@ -26,11 +28,16 @@ import { ByteWriter } from '../../../store/byte-writer.ts'
 import { writeLiveEntry } from '../../../store/effects/full-entries.ts'
 import { TYPE_STREAM } from '../../../store/entry.ts'
 import { KeyState } from '../../../store/key-state.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import { streamOf } from '../../../store/streams/stream.ts'
 import type { PrimaryLease } from '../../replication/reads/primary-lease.ts'
+import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
 import type { WatchHistory } from '../../replication/reads/watch-history.ts'
 import { PENDING, SERVING, type SlotRoles } from '../../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
+import type { Fencing } from '../forwarding/fencing.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
+import type { Parking } from '../forwarding/parking.ts'
 import { POSTPONED, tryAwaitWriteQuorum } from '../forwarding/parking.ts'
 import {
   allNodesError,
@@ -43,7 +50,7 @@ import {
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
+import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { countedRefusal, findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { CATALOG, runCatalogRequest } from './catalog-requests.ts'
@@ -76,7 +83,17 @@ const EQUIVALENTS = (
     [name, requests.map((request) => request.split(' ')), first, last] as const,
 )
 
-export interface InternalCommandsDeps extends RoutingDeps {
+export interface InternalCommandsDeps {
+  readonly call: Call
+  readonly dispatch: Dispatch
+  readonly fencing: Fencing
+  readonly logWriter: LogWriter
+  readonly node: NodeState
+  readonly parking: Parking
+  readonly readRounds: ReadRounds
+  readonly roles: SlotRoles
+  readonly settings: RouterSettings
+  readonly space: Keyspace
   readonly primaryLease: Pick<PrimaryLease, 'hasLapsed' | 'needsVotes'>
   readonly watchHistory: WatchHistory
 }

@@ -6,16 +6,27 @@
  * A node may lead several shards, and lose or gain one at any time. A request to each primary could therefore count a shard
  * twice or miss it. A request for each shard cannot, because only its primary accepts it, and a shard's slots never change.
  */
+
 import { Args } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
 import { WRITE } from '../../../redis/commands/command.ts'
 import { commandTableOf } from '../../../redis/commands/command-table.ts'
+import type { Dispatch } from '../../../redis/commands/dispatch.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { SERVING, type ShardRole } from '../../replication/roles/slot-roles.ts'
 import { NOT_PRIMARY } from '../forwarding/refusals.ts'
-import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import { tryParseRequest } from '../forwarding/sub-request-sender.ts'
+
+export interface ShardRequestDeps {
+  readonly call: Call
+  readonly dispatch: Dispatch
+  readonly node: NodeState
+  readonly roles: SlotRoles
+}
 
 export const IN_SHARD = 'MESH-SHARD'
 
@@ -29,7 +40,12 @@ export function requestInShard({ id, slots }: Pick<ShardRole, 'id' | 'slots'>, r
   return Args.fromList([IN_SHARD, id, String(slots.first), request]).bytes
 }
 
-export function runInShard(deps: RoutingDeps, session: Session, args: Args, checkAdmission: Admission): void {
+export function runInShard(
+  deps: ShardRequestDeps,
+  session: Session,
+  args: Args,
+  checkAdmission: Admission,
+): void {
   const { call, dispatch, node, roles } = deps
   const inner = args.count === REQUEST + 1 ? tryParseRequest(args.copy(REQUEST)) : undefined
   const spec = inner && commandTableOf(call).find(inner)

@@ -42,15 +42,29 @@ export class MessageInbox {
   readonly #delivered = new Map<string, FramePosition>()
 
   constructor(deps: MessageInboxDeps) {
+    const { clock, counts, handlers, ownTerm, pauses, pool, self, wake, witnesses } = deps
     this.#deps = deps
     this.streams = new InboundStreams({
-      ...deps,
+      clock,
+      counts,
+      handlers,
+      pauses,
+      pool,
+      wake,
       onFrame: (broadcasterId, frame) => this.accept(broadcasterId, frame),
       onGap: (broadcasterId) => this.#onGap('overflow', broadcasterId),
       onLost: (stream) => this.#watcher.onLost(stream),
     })
     const onGap = (cause: GapCause, broadcasterId: string): void => this.#onGap(cause, broadcasterId)
-    this.#watcher = new BroadcasterWatcher({ ...deps, order: this.order, streams: this.streams, onGap })
+    this.#watcher = new BroadcasterWatcher({
+      clock,
+      ownTerm,
+      self,
+      witnesses,
+      order: this.order,
+      streams: this.streams,
+      onGap,
+    })
   }
 
   /** Whether the subscribers must not get a frame of this broadcaster and term yet. */

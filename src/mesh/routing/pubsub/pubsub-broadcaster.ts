@@ -81,17 +81,51 @@ export class PubsubBroadcaster implements Broadcaster {
   #isLeaving = false
 
   constructor(deps: PubsubBroadcasterDeps) {
+    const { accessOf, clock, counts, grantedLeases, handlers, log, mayMonitor, monitors, nameOf } = deps
+    const { node, onDelivered, pauses, pool, report, roles, self, wake } = deps
     this.#deps = deps
-    const { clock, counts, handlers, log, node } = deps
-    const streams = (this.streams = new OutboundStreams({ ...deps, term: () => this.#term }))
+    const streams = (this.streams = new OutboundStreams({
+      accessOf,
+      clock,
+      counts,
+      grantedLeases,
+      handlers,
+      pool,
+      wake,
+      term: () => this.#term,
+    }))
     const witnesses = (this.witnesses = new BroadcasterWitnesses({
-      ...deps,
+      clock,
+      handlers,
+      pool,
+      roles,
+      self,
+      wake,
       streamTo: (peer) => this.#streamTo(peer),
     }))
     const ownTerm = (): number => (deps.broadcastsMessages ? this.#updateTerm() : Number.POSITIVE_INFINITY)
-    const inbox = (this.inbox = new MessageInbox({ ...deps, ownTerm, witnesses }))
+    const inbox = (this.inbox = new MessageInbox({
+      clock,
+      counts,
+      handlers,
+      nameOf,
+      node,
+      onDelivered,
+      pauses,
+      pool,
+      report,
+      self,
+      wake,
+      ownTerm,
+      witnesses,
+    }))
     this.monitorLines = new MonitorBroadcaster({
-      ...deps,
+      counts,
+      handlers,
+      mayMonitor,
+      monitors,
+      pool,
+      wake,
       edgeBytesMax: () => streams.edgeFlowControl.windowBytes(),
     })
     this.#registration = new BroadcasterRegistration(clock, witnesses, deps.onRegistered)

@@ -7,21 +7,24 @@
  * therefore either applied all earlier invalidations or noticed a gap, on which it empties its cache. To invalidate all
  * keys, the primary simply skips a number.
  */
+
 import { type Args, ERROR_PREFIX } from '../../../../resp/index.ts'
 import type { Call } from '../../../redis/commands/call.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import { commandTableOf } from '../../../redis/commands/command-table.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { ChangedFields, ReplyCaches } from '../../../redis/session/tracking.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import type { Eviction } from '../../../store/eviction/eviction.ts'
 import { fieldExpiryOf, firstFieldExpiry } from '../../../store/hashes/field-expiry.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import type { FramePreamble, PreambleLink } from '../../../transport/link-context.ts'
 import type { FrameOf, PeerChannel } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
 import { KeyNames } from '../../replication/peer-port.ts'
 import { ELSEWHERE } from '../../replication/roles/slot-roles.ts'
 import { isCacheableRead, keyCountOf, REPLY_BYTES_MAX, readsOnlyFields, readsTtl } from './cacheable-reads.ts'
@@ -31,7 +34,10 @@ import { ONE_FIELD } from './scopes.ts'
 import { NO_SUBSCRIPTION } from './subscription.ts'
 import { type Invalidation, TrackedKeys } from './tracked-keys.ts'
 
-export interface CacheSubscribersDeps extends MeshContext, ProofRoundsDeps {
+export interface CacheSubscribersDeps extends ProofRoundsDeps {
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly space: Keyspace
   readonly call: Call
   readonly pool: Pool
   readonly evictionSettings: Eviction['settings']

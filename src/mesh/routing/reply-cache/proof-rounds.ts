@@ -4,14 +4,17 @@
  *
  * One round is in flight at a time, and all requests that arrive meanwhile share the next one.
  */
-import type { MeshContext } from '../../replication/context.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
 
 /** In sharded mode, a round costs CPU time for each slot. A pause in proportion limits its share. */
 const SLOTS_PER_PAUSE_MS = 100
 
-export interface ProofRoundsDeps extends Pick<MeshContext, 'clock' | 'roles'> {
+export interface ProofRoundsDeps {
+  readonly clock: MeshClock
+  readonly roles: SlotRoles
   readonly readRounds: Pick<ReadRounds, 'confirm'>
 }
 

@@ -8,24 +8,33 @@
  *
  * Removing entries is always safe, so every event whose effect on the keys is unknown empties the cache.
  */
+
 import type { Args } from '../../../../resp/index.ts'
+import type { Call } from '../../../redis/commands/call.ts'
 import { READONLY } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import { commandTableOf } from '../../../redis/commands/command-table.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { ReplyPlaceholder } from '../../../redis/session/reply-placeholder.ts'
 import type { Session, SessionConnection } from '../../../redis/session/session.ts'
 import { ANY_PROOF } from '../../../redis/session/sync-tokens.ts'
 import { prefixOf } from '../../../redis/stats/key-prefix.ts'
 import { type MissReason, MissReasons } from '../../../redis/stats/miss-reasons.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { elapsedMs, type Instant, instantOf, isWithin } from '../../../runtime/scheduling/instant.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import { ByteReader } from '../../../store/byte-writer.ts'
+import type { Keyspace } from '../../../store/keyspace.ts'
 import type { FrameOf, PeerChannel } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { ELSEWHERE, SERVING } from '../../replication/roles/slot-roles.ts'
 import { CLIENTS, clientFlagsOf, withQuorumRead } from '../forwarding/forward-codec.ts'
 import type { ForwardItem } from '../forwarding/forward-frame.ts'
+import type { Forwards } from '../forwarding/forwards.ts'
 import { arrayHeader, checkReplySize } from '../forwarding/merge-replies.ts'
+import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 import { split } from '../scatter/split-by-node.ts'
@@ -39,10 +48,21 @@ import { ALL_FIELDS, ONE_FIELD } from './scopes.ts'
 import { NO_SUBSCRIPTION, Subscription } from './subscription.ts'
 import { databaseOf, variantOf } from './variant.ts'
 
-export interface ReplyCacheDeps extends SubRequestDeps {
+export interface ReplyCacheDeps {
+  readonly call: Call
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly roles: SlotRoles
+  readonly settings: RouterSettings
+  /** For the reads that fill the cache. */
+  readonly subRequests: SubRequestDeps
+  readonly forwards: Forwards
+  readonly space: Keyspace
   readonly pool: Pool
   /** The number of replicated writes that this node has applied. */
   appliedCount(): number
+  wake(): void
 }
 
 /** A slot with entries has been assigned to another primary, which may never get a quorum. */
@@ -305,7 +325,7 @@ export class ReplyCache {
 
   /** Forwards an admitted MGET whose `slots` have different primaries. */
   forwardSplit(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): void {
-    const deps = this.#deps
+    const deps = this.#deps.subRequests
     const caller = { database: session.database, clientFlags: this.fillFlags(clientFlagsOf(session)) }
     // This node's own keys are never cached, so the request could never hit.
     if (slots.some((slot) => deps.roles.roles[slot] !== ELSEWHERE)) {

@@ -31,18 +31,14 @@ import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
 const TOO_MANY_KEYS = 'ERR too many keys to be fetched from several nodes'
 
-export interface GatherDeps extends SubRequestDeps {
-  readonly scratch: ScratchStore
-}
-
 export function gatherAndRun(
-  deps: GatherDeps,
+  deps: SubRequestDeps,
+  scratch: ScratchStore,
   session: Session,
   spec: CommandSpec,
   args: Args,
   requestKeys: RequestKeys,
 ): void {
-  const { scratch } = deps
   const placeholder = new ReplyPlaceholder(session)
   const { database, isHttp, protocol } = session
   const names = new Set(requestKeys.positions.map((i) => args.text(i)))
@@ -51,7 +47,7 @@ export function gatherAndRun(
   const work = { spec, args: keepArgs(args), database, isHttp, protocol }
   // Two rounds of reads are needed; block later commands of this client until both are done.
   if (spec.indirectKeys !== undefined) placeholder.hold()
-  const fetch = fetchAllEntries(deps, query, work, (error, entries) => {
+  const fetch = fetchAllEntries(deps, scratch, query, work, (error, entries) => {
     placeholder.fill(error ?? scratch.run({ ...work, entries }))
   })
   if (fetch.isWaiting) placeholder.hold()
@@ -59,7 +55,8 @@ export function gatherAndRun(
 
 /** Fetches all entries that the command reads: the keys in `query`, and any keys that their values reference. */
 function fetchAllEntries(
-  deps: GatherDeps,
+  deps: SubRequestDeps,
+  scratch: ScratchStore,
   query: KeyQuery,
   work: Omit<ScratchWork, 'entries'>,
   done: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
@@ -73,13 +70,13 @@ function fetchAllEntries(
         step(entries)
       } catch (thrown) {
         deps.dispatch.report(thrown)
-        deps.scratch.clear()
+        scratch.clear()
         done(errorReply(INTERNAL_ERROR), [])
       }
     }
   const onFirst = (entries: readonly Buffer[]): void => {
     if (isTooLarge(entries)) return done(errorReply(TOO_LARGE), [])
-    const referenced = deps.scratch.keysReferencedBy({ ...work, entries })
+    const referenced = scratch.keysReferencedBy({ ...work, entries })
     if (referenced === undefined) return done(errorReply(TOO_MANY_KEYS), [])
     const keys = referenced.filter((key) => !query.keys.some((known) => known.equals(key)))
     if (keys.length === 0) return done(undefined, entries)

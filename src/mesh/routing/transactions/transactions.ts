@@ -28,7 +28,7 @@ import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { arrayHeader, isError, isNil, OK } from '../forwarding/merge-replies.ts'
 import { tryAwaitPrimary } from '../forwarding/parking.ts'
 import { allNodesError, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
-import type { RequestKeys } from '../forwarding/request-keys.ts'
+import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import { countedRefusal, isOneSlot, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
@@ -43,22 +43,24 @@ import {
 } from '../internal-commands/internal-commands.ts'
 import { isPublishCommand } from '../pubsub/shard-channels.ts'
 
-export interface TransactionsDeps extends SubRequestDeps {
-  readonly queued: QueuedKeys
-  readonly keys: RequestKeys
-  readonly remote: InternalCommands
-}
-
 export class Transactions {
-  readonly #deps: TransactionsDeps
+  readonly #deps: SubRequestDeps
+  readonly #remote: InternalCommands
+  readonly #queued: QueuedKeys
+  readonly #keys: RequestKeys
 
-  constructor(deps: TransactionsDeps) {
+  constructor(deps: SubRequestDeps, remote: InternalCommands) {
     this.#deps = deps
+    this.#remote = remote
+    this.#queued = remote.queued
+    this.#keys = new RequestKeys(deps.call)
   }
 
   /** Returns an error if the request cannot be queued in the transaction. */
   admitQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
-    const { call, keys, queued, roles, settings } = this.#deps
+    const { call, roles, settings } = this.#deps
+    const keys = this.#keys
+    const queued = this.#queued
     if (session.isProxied || spec.changesSubscriptions) return undefined
     const isSharded = !isSinglePrimary(roles)
     const transaction = session.transaction!
@@ -87,7 +89,9 @@ export class Transactions {
 
   /** Returns true if EXEC should run locally now. */
   routeExec(session: Session, args: Args): boolean {
-    const { logWriter, groups, remote, node, queued, roles, selfId } = this.#deps
+    const { logWriter, groups, node, roles, selfId } = this.#deps
+    const remote = this.#remote
+    const queued = this.#queued
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
@@ -129,7 +133,8 @@ export class Transactions {
 
   /** Returns true if all keys can be watched locally. */
   routeWatch(session: Session, spec: CommandSpec, args: Args): boolean {
-    const { keys, node, roles } = this.#deps
+    const { node, roles } = this.#deps
+    const keys = this.#keys
     if (session.transaction !== null || session.isProxied) return true
     keys.read(spec, args)
     if (keys.slots.every((slot) => roles.roles[slot] === SERVING)) return true
@@ -153,7 +158,8 @@ export class Transactions {
   }
 
   #forward(session: Session, transaction: Transaction, slot: number): boolean {
-    const { node, queued } = this.#deps
+    const { node } = this.#deps
+    const queued = this.#queued
     // Keys may have been watched here until their slots moved. Only the new primary knows whether they have changed since.
     node.watches.makeRemote(session)
     const { needsSession } = queued
@@ -185,7 +191,7 @@ export class Transactions {
  * Handles a WATCH that includes keys with other primaries by fetching their versions. The client gets OK and resumes
  * once all primaries have replied. Local keys are watched as usual at that point.
  */
-function watchRemote(deps: TransactionsDeps, session: Session, args: Args): void {
+function watchRemote(deps: SubRequestDeps, session: Session, args: Args): void {
   const placeholder = new ReplyPlaceholder(session)
   const { database } = session
   const localKeys: Buffer[] = []

@@ -7,15 +7,24 @@
  * Any other outcome, including a timeout, ends the state until the next notice.
  */
 
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { RemoteScript } from '../../../redis/session/scripting.ts'
 import type { Session } from '../../../redis/session/session.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { EMPTY_BODY } from '../../../transport/link-ports.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshServices } from '../services.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 
-export interface BusyPrimaryDeps
-  extends Pick<MeshServices, 'clock' | 'handlers' | 'node' | 'pool' | 'roles' | 'wake'> {
+export interface BusyPrimaryDeps {
+  readonly clock: MeshClock
+  readonly handlers: Verbs
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly roles: SlotRoles
   readonly dispatch: { retryHeld(): void }
+  wake(): void
 }
 
 const NOTICE_INTERVAL_MS = 500

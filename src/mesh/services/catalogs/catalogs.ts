@@ -7,35 +7,42 @@
  * runs most of them would stop changes, and logins at restarted nodes, although every key still has its quorum.
  */
 
+import type { Membership } from '../../../../gossip/index.ts'
 import { historyIdOf } from '../../../raft/lineage.ts'
 import { Catalog, type CatalogEntry } from '../../../redis/scripting/catalog.ts'
 import type { OrderedCatalog } from '../../../redis/scripting/ordered-catalog.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
 import { ReplyPlaceholder } from '../../../redis/session/reply-placeholder.ts'
 import type { Session } from '../../../redis/session/session.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { isPossibleVersion, wallMsOf } from '../../../store/hybrid-logical-clock.ts'
 import type { Link } from '../../../transport/link.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
+import type { MeshTime } from '../../membership/mesh-time.ts'
+import type { MeshSettings } from '../../membership/settings.ts'
+import type { MeshReplication } from '../../replication/mesh-replication.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
+import type { Forwards } from '../../routing/forwarding/forwards.ts'
 import { errorReply } from '../../routing/forwarding/refusals.ts'
-import type { MeshServices } from '../services.ts'
 import { CatalogSync, type CatalogSyncPorts } from './catalog-sync.ts'
 import { HeldUpdates } from './held-updates.ts'
 import type { OrderedCatalogPorts, OrderedCatalogSync } from './ordered-catalog-sync.ts'
 
-export type CatalogsDeps = Pick<
-  MeshServices,
-  | 'roles'
-  | 'clock'
-  | 'replication'
-  | 'forwards'
-  | 'handlers'
-  | 'membership'
-  | 'meshTime'
-  | 'node'
-  | 'pool'
-  | 'settings'
-  | 'wake'
-> & {
+export interface CatalogsDeps {
+  readonly clock: MeshClock
+  readonly forwards: Forwards
+  readonly handlers: Verbs
+  readonly membership: Membership
+  readonly meshTime: MeshTime
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly catalogFrameBytes: number
   readonly OrderedSync: typeof OrderedCatalogSync
+  wake(): void
 }
 
 /** A client's request that changes a catalog. */

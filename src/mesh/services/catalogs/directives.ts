@@ -9,25 +9,34 @@
  */
 
 import { createHash, scryptSync } from 'node:crypto'
+import type { Membership } from '../../../../gossip/index.ts'
 import type { Directive } from '../../../config/directive.ts'
 import { replicatedDirectivesOf } from '../../../config/directives.ts'
 import { parseValue } from '../../../config/parse-value.ts'
 import { Catalog, type CatalogEntry } from '../../../redis/scripting/catalog.ts'
-import type { DirectivePeers } from '../../../redis/session/node-state.ts'
+import type { DirectivePeers, NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { checkPassword } from '../../../redis/users/user.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
+import type { Pool } from '../../../transport/pool.ts'
 import { meshPassword, scryptArgs } from '../../../transport/secret.ts'
 import { verbs } from '../../../transport/verbs.ts'
+import type { MeshMembers } from '../../membership/members.ts'
+import type { MeshSettings } from '../../membership/settings.ts'
 import { membershipSettings } from '../../membership/settings.ts'
 import { OK } from '../../routing/forwarding/merge-replies.ts'
 import { errorReply } from '../../routing/forwarding/refusals.ts'
-import type { MeshServices } from '../services.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import { type ConfigRecord, decodeRecord, encodeRecord, nextRecord, UNSET } from './config-precedence.ts'
 import type { OrderedChanges } from './ordered-changes.ts'
 
-export interface DirectivesDeps
-  extends Pick<MeshServices, 'clock' | 'members' | 'membership' | 'node' | 'pool' | 'settings'> {
+export interface DirectivesDeps {
+  readonly clock: MeshClock
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly settings: MeshSettings
   /** If false, this node stores no records of what it has configured. */
   readonly sharesConfiguration: boolean
   readonly catalogs: MeshCatalogs

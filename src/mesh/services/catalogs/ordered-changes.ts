@@ -23,24 +23,33 @@
  */
 
 import { compare, type OrderedCatalog, type PrimaryTerm } from '../../../redis/scripting/ordered-catalog.ts'
-import type { CatalogChange, CatalogOrder } from '../../../redis/session/node-state.ts'
+import type { CatalogChange, CatalogOrder, NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { MeshSettings } from '../../membership/settings.ts'
+import type { MeshReplication } from '../../replication/mesh-replication.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import { SERVING } from '../../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
 import { clientFlagsOf } from '../../routing/forwarding/forward-codec.ts'
 import { isError } from '../../routing/forwarding/merge-replies.ts'
 import { errorReply } from '../../routing/forwarding/refusals.ts'
 import { type CatalogRequest, sendCatalogRequest } from '../../routing/internal-commands/catalog-requests.ts'
 import type { ScatterGather } from '../../routing/scatter-gather.ts'
-import type { MeshServices } from '../services.ts'
 import { edgeKeyError, type MeshCatalogs } from './catalogs.ts'
 
-export interface OrderedChangesDeps
-  extends Pick<
-    MeshServices,
-    'logWriter' | 'clock' | 'replication' | 'node' | 'pool' | 'roles' | 'settings' | 'wake'
-  > {
+export interface OrderedChangesDeps {
+  readonly clock: MeshClock
+  readonly logWriter: LogWriter
+  readonly node: NodeState
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   readonly catalogs: MeshCatalogs
   readonly routing: { readonly scatterGather: ScatterGather }
+  wake(): void
 }
 
 const NO_PRIMARY =

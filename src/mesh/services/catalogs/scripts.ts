@@ -17,17 +17,18 @@ import { ReplyPlaceholder } from '../../../redis/session/reply-placeholder.ts'
 import type { PendingReply, Rollback, ScriptPeers } from '../../../redis/session/scripting.ts'
 import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshContext } from '../../replication/context.ts'
+import type { MeshMembers } from '../../membership/members.ts'
+import type { MeshReplication } from '../../replication/mesh-replication.ts'
+import type { ForwardProtocol } from '../../routing/forwarding/forward-protocol.ts'
 import { errorReply } from '../../routing/forwarding/refusals.ts'
 import type { MeshBusy } from '../busy.ts'
-import type { MeshServices } from '../services.ts'
 import { BusyPrimary, type BusyPrimaryDeps } from './busy-primary.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
-export interface MeshScriptsDeps
-  extends MeshContext,
-    BusyPrimaryDeps,
-    Pick<MeshServices, 'replication' | 'members' | 'membership' | 'pool' | 'forwardProtocol'> {
+export interface MeshScriptsDeps extends BusyPrimaryDeps {
+  readonly forwardProtocol: ForwardProtocol
+  readonly members: MeshMembers
+  readonly replication: MeshReplication
   readonly busy: MeshBusy
   readonly catalogs: MeshCatalogs
   readonly executor: Executor

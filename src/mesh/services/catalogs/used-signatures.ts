@@ -4,16 +4,21 @@
  * on all connected data nodes. It is accepted if a majority replies and no node has seen it before. The set is lost on
  * restart, so a node refuses requests signed before it started. Each token and each edge key gets only a share of the set.
  */
+
 import { isCount } from '../../../../gossip/index.ts'
 import type { MemoryBudget } from '../../../redis/session/memory-budget.ts'
 import { CredentialShares } from '../../../transport/credential-shares.ts'
 import { EMPTY_BODY } from '../../../transport/link-ports.ts'
+import type { Pool } from '../../../transport/pool.ts'
+import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshServices } from '../services.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
-export interface SignaturesDeps extends Pick<MeshServices, 'handlers' | 'pool' | 'wake'> {
+export interface SignaturesDeps {
+  readonly handlers: Verbs
+  readonly pool: Pool
   readonly catalogs: MeshCatalogs
+  wake(): void
 }
 
 /** Maximum difference between a signature's timestamp and the node's clock. */

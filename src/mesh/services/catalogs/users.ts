@@ -9,15 +9,24 @@
 import type { Dispatch } from '../../../redis/commands/dispatch.ts'
 import type { Catalog, CatalogEntry } from '../../../redis/scripting/catalog.ts'
 import type { OrderedCatalog } from '../../../redis/scripting/ordered-catalog.ts'
+import type { NodeState } from '../../../redis/session/node-state.ts'
+import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
+import type { Pool } from '../../../transport/pool.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MeshServices } from '../services.ts'
+import type { MemberSource } from '../../membership/member-source.ts'
+import type { PeerStatuses } from '../../membership/peer-status.ts'
+import type { MeshSettings } from '../../membership/settings.ts'
+import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
-export interface UsersDeps
-  extends Pick<
-    MeshServices,
-    'roles' | 'clock' | 'memberSource' | 'node' | 'peerStatuses' | 'pool' | 'settings'
-  > {
+export interface UsersDeps {
+  readonly clock: MeshClock
+  readonly memberSource: MemberSource
+  readonly node: NodeState
+  readonly peerStatuses: PeerStatuses
+  readonly pool: Pool
+  readonly roles: SlotRoles
+  readonly settings: MeshSettings
   /** If false, the users in this node's files never replace those of the mesh. */
   readonly sharesConfiguration: boolean
   readonly catalogs: MeshCatalogs

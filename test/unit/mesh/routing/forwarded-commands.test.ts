@@ -27,7 +27,7 @@ function forward(harnessNode: HarnessNode, args: readonly string[]): string {
   })
     .begin(harnessNode.id, body)
     .run()
-  harnessNode.mesh.flush()
+  harnessNode.mesh.loop.flush()
   return reply
 }
 

@@ -8,7 +8,8 @@ import type { Args } from '../../../../resp/index.ts'
 import { loadConfig } from '../../../../src/config/index.ts'
 import { meshSettings } from '../../../../src/mesh/membership/settings.ts'
 import { Node } from '../../../../src/node/standalone/node.ts'
-import { MeshNode, type MeshNodePorts } from '../../../../src/node/wiring/mesh-node.ts'
+import type { MeshNodePorts } from '../../../../src/node/wiring/base.ts'
+import { MeshNode } from '../../../../src/node/wiring/mesh-node.ts'
 import { loadEngine } from '../../../../src/process/lua.ts'
 import type { Message } from '../../../../src/raft/messages.ts'
 import type { Shard } from '../../../../src/raft/shard.ts'
@@ -132,7 +133,7 @@ export class HarnessNode {
     host.writer.propose()
     host.shards.at(slot)!.takeOver()
     this.replication.onMembers()
-    this.mesh.flush()
+    this.mesh.loop.flush()
   }
 
   releaseAcks(): void {

@@ -74,7 +74,7 @@ export class MeshHarness {
     this.alive.delete(id)
     this.network.kill(address)
     for (const { pool } of this.#running) for (const link of pool.linksTo(id)) link.close('reset')
-    for (const { mesh } of this.#running) mesh.flush()
+    for (const { mesh } of this.#running) mesh.loop.flush()
   }
 
   /** Freezes the node, and closes its links. Its peers cannot tell whether it still runs. */

@@ -1,0 +1,87 @@
+/**
+ * The third step of the wiring: replication, and the routing of requests on top of it.
+ */
+
+import type { MeshReplication, ReplicationListeners } from '../../mesh/replication/mesh-replication.ts'
+import { MeshEviction } from '../../mesh/replication/writes/remote-eviction.ts'
+import type { Base } from './base.ts'
+import type { Cluster } from './cluster.ts'
+import { MeshRouting } from './routing.ts'
+
+export type DataPath = ReturnType<typeof createDataPath>
+
+export function createDataPath(base: Base, cluster: Cluster, listeners: ReplicationListeners) {
+  const { clock, handlers, node, pool, wake } = base
+  const { announcements, isPeerAlive, roles } = cluster
+  const eviction = new MeshEviction(
+    base.standalone.eviction,
+    { announcements, clock, handlers, isPeerAlive, node, roles, wake, peers: pool },
+    (): boolean => replication.localCopies.sharesEvictions,
+  )
+  const replication = createReplication(base, cluster, listeners)
+  const routing = createRouting(base, cluster, replication, eviction)
+  const { forwardProtocol } = routing
+  return { eviction, forwardProtocol, replication, routing, forwards: forwardProtocol.forwards }
+}
+
+function createReplication(base: Base, cluster: Cluster, listeners: ReplicationListeners): MeshReplication {
+  const { busAddress, clock, handlers, node, pauses, pool, profile, selfId, tombstones, wake } = base
+  const { effects, eviction, replay, space } = base.standalone
+  const { announcements, isPeerAlive, members, roles } = cluster
+  return new profile.Replication(
+    {
+      announcements,
+      busAddress,
+      clock,
+      effects,
+      eviction,
+      handlers,
+      isPeerAlive,
+      members,
+      node,
+      pauses,
+      pool,
+      replay,
+      roles,
+      selfId,
+      space,
+      tombstones,
+      wake,
+      peers: pool,
+      isServing: () => node.statistics.isServing,
+    },
+    listeners,
+  )
+}
+
+function createRouting(
+  base: Base,
+  { members, roles }: Cluster,
+  replication: MeshReplication,
+  eviction: MeshEviction,
+): MeshRouting {
+  const { clock, handlers, node, pauses, pool, ports, selfId, standalone, wake } = base
+  const { dispatch, executor, space } = standalone
+  const { queuesWhileDialing, broadcastsMessages, scriptsNeedLinks } = base.profile
+  return new MeshRouting({
+    clock,
+    dispatch,
+    eviction,
+    executor,
+    handlers,
+    members,
+    node,
+    pauses,
+    pool,
+    queuesWhileDialing,
+    broadcastsMessages,
+    replication,
+    roles,
+    scriptsNeedLinks,
+    selfId,
+    space,
+    wake,
+    evictionSettings: standalone.eviction.settings,
+    soon: (run) => ports.soon(() => node.pause.run('data', run)),
+  })
+}

@@ -1,0 +1,313 @@
+/**
+ * When a mesh node's components run, and in which order. They react to requests and frames at once, but send nothing then:
+ *
+ *   flush   at the end of each event loop iteration in which a component has called `wake`, sends what has accumulated
+ *   tick    every 50 ms, or less often on an idle node, handles timeouts and background work
+ *
+ * A comment on a call states what must come before or after it. Calls without one may run in any order.
+ */
+
+import type { MeshDisk } from '../../disk/mesh-disk.ts'
+import type { MeshMembers } from '../../mesh/membership/members.ts'
+import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { MeshEviction } from '../../mesh/replication/writes/remote-eviction.ts'
+import type { MeshBusy } from '../../mesh/services/busy.ts'
+import type { MeshDirectives } from '../../mesh/services/catalogs/directives.ts'
+import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
+import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
+import type { MeshUsers } from '../../mesh/services/catalogs/users.ts'
+import type { ClockReports } from '../../mesh/services/clock-reports.ts'
+import type { MeshEventLog } from '../../mesh/services/event-log.ts'
+import type { MeshObservers } from '../../mesh/services/observers.ts'
+import type { PrimaryAnnouncer } from '../../mesh/services/primary-announcer.ts'
+import type { MeshPubsub } from '../../mesh/services/pubsub.ts'
+import type { MeshTracking } from '../../mesh/services/tracking.ts'
+import { dueMs } from '../../runtime/scheduling/background-steps.ts'
+import type { MeshClock } from '../../runtime/scheduling/clock.ts'
+import { GroupCommit } from '../../runtime/scheduling/group-commit.ts'
+import type { PauseDetector } from '../../runtime/scheduling/pause-detector.ts'
+import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS, TICK_MS } from '../../runtime/scheduling/timings.ts'
+import type { Announcements } from '../../transport/announcements.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { AutomaticForget } from '../control/automatic-forget.ts'
+import type { OtherMeshes } from '../control/other-meshes.ts'
+import type { PlacementController } from '../control/placement-controller.ts'
+import type { MeshReadiness } from '../control/readiness.ts'
+import type { RelayedLinks } from '../control/relayed-links.ts'
+import type { SentinelClients } from '../control/sentinel-clients.ts'
+import type { EdgeLinks } from '../edge/edge-links.ts'
+import type { EdgeNode } from '../edge/edge-node.ts'
+import type { AutomaticFailover } from '../failover/automatic-failover.ts'
+import type { Node } from '../standalone/node.ts'
+import type { MeshRouting } from './routing.ts'
+
+/** The mesh node. It is still under construction when the loop is created, so the constructor must not read it. */
+interface Components {
+  readonly announcements: Announcements
+  readonly automaticFailover: AutomaticFailover
+  readonly automaticForget: AutomaticForget | undefined
+  readonly busy: MeshBusy
+  readonly clock: MeshClock
+  readonly clockReports: ClockReports
+  readonly directives: MeshDirectives
+  readonly disk: MeshDisk | undefined
+  readonly edge: EdgeNode | undefined
+  readonly edgeLinks: EdgeLinks
+  readonly eventLog: MeshEventLog
+  readonly eviction: MeshEviction
+  readonly members: MeshMembers
+  readonly node: Node
+  readonly observers: MeshObservers
+  readonly orderedChanges: OrderedChanges
+  readonly otherMeshes: OtherMeshes
+  readonly pauses: PauseDetector
+  readonly placementController: PlacementController
+  readonly pool: Pool
+  readonly primaryAnnouncer: PrimaryAnnouncer
+  readonly pubsub: MeshPubsub
+  readonly readiness: MeshReadiness
+  readonly relayedLinks: RelayedLinks
+  readonly replication: MeshReplication
+  readonly routing: MeshRouting
+  readonly scripts: MeshScripts
+  readonly sentinelClients: SentinelClients
+  readonly tracking: MeshTracking
+  readonly users: MeshUsers
+}
+
+/** An idle mesh has little to check, and each tick wakes the process. */
+const IDLE_TICK_MS = 200
+const IDLE_AFTER_MS = 1000
+
+export class EventLoop {
+  /** Schedules a flush at the end of this event loop iteration. */
+  readonly wake: () => void
+  readonly #mesh: Components
+  #isStopped = false
+  #workFrames = 0
+  #lastActiveMs = 0
+  #isIdle = false
+  #usesLongTick = false
+  #watchedMs = Number.NEGATIVE_INFINITY
+  #nextTickMs = 0
+
+  constructor(mesh: Components, soon: (run: () => void) => void) {
+    this.#mesh = mesh
+    this.wake = new GroupCommit({
+      writeCount: () => (mesh.replication.logWriter.hasOpen ? mesh.node.effects.count : 0),
+      commit: () => this.flush(),
+      soon,
+      monotonicMs: () => mesh.clock.monotonicMs(),
+    }).wake
+  }
+
+  /** Called once for each group commit (group-commit.ts). A link delivers its frames in the order in which they are queued here. */
+  flush(): void {
+    const mesh = this.#mesh
+    const { pool, pubsub, replication, routing } = mesh
+    const { idleMode, pause } = mesh.node.state
+    // Before the forwarded requests: these may publish to new subscribers, and monitors must see a script before its commands.
+    mesh.observers.counts.flush()
+    pubsub.broadcaster.monitorLines.flush()
+    // `pause` is on while a long script runs. Its effects are sent together once it ends.
+    if (pause.isOn) return pool.flush()
+    if (idleMode.isOn) this.#checkIdleMode()
+    // Before the other frames are queued, each of which would schedule another flush.
+    pool.context.expectFlush()
+    // Before replication, so that it acknowledges what is on disk by now.
+    mesh.disk?.flush()
+    // Before the forwarded requests, because it may add reads to them.
+    routing.replyCache.flush()
+    routing.forwardProtocol.forwards.flush()
+    // Before replication, so that the evictions join this iteration's log entry.
+    mesh.eviction.flush()
+
+    // Turns this iteration's writes into log entries, and queues them for the replicas.
+    replication.flush()
+
+    // After the entries, because it asks the lease holders to acknowledge them.
+    replication.grantedLeases.flush()
+    // After the entries, so that a coordinator applies a write before it reads the early reply.
+    routing.forwardProtocol.flush()
+    routing.blockingRequests.served.flush()
+    // After the entries, so that a client which reacts to an invalidation or a message finds the write.
+    mesh.tracking.flush()
+    pubsub.flush()
+    // After pub/sub, which hands it the messages that must wait for the lease holders.
+    replication.grantedLeases.flushDeferred()
+    // After all other frames, because an ack that is not urgent goes out only with one of them.
+    replication.host.outbox.flush()
+    // Last: writes the queued frames to the sockets.
+    pool.flush()
+    if (!this.#isIdle || !this.#hasActivity) return
+    this.#isIdle = false
+    this.#scheduleTick(TICK_MS)
+  }
+
+  #tickComponents(nowMs: number): void {
+    const mesh = this.#mesh
+    // First, because the others ask it how late this tick is.
+    mesh.pauses.onTick(nowMs)
+    // Second: it takes a stall off the pausable clock, which would otherwise expire the deadlines of requests and links.
+    mesh.busy.onTick(nowMs)
+
+    mesh.edge?.onTick(nowMs)
+    mesh.edgeLinks.onTick(nowMs)
+    mesh.routing.onTick(nowMs)
+    mesh.clockReports.onTick(nowMs)
+    // Before replication, which then knows of the links that have timed out.
+    mesh.pool.onTick(nowMs)
+    this.#dialLivePeers(nowMs)
+    mesh.replication.onTick(nowMs, mesh.node.state.pressure.share)
+
+    // After replication, because these act on the state of the shards.
+    mesh.members.onTick(nowMs)
+    mesh.disk?.onTick()
+    mesh.placementController.onTick(nowMs)
+    mesh.automaticFailover.onTick(nowMs)
+    mesh.otherMeshes.onTick(nowMs)
+    mesh.automaticForget?.onTick(nowMs)
+
+    mesh.pubsub.onTick(nowMs)
+    mesh.tracking.onTick(nowMs)
+    mesh.observers.counts.onTick()
+    mesh.scripts.onTick(nowMs)
+    mesh.eventLog.onTick(nowMs)
+    mesh.relayedLinks.onTick(nowMs)
+    mesh.users.checkSynced()
+    // After the users, because it waits until they are known.
+    mesh.directives.onTick()
+    mesh.orderedChanges.onTick()
+
+    // After all that can change whether this node serves, and before the Sentinel clients, which are closed if it does not.
+    mesh.readiness.onTick(nowMs)
+    mesh.sentinelClients.onTick(nowMs)
+    mesh.primaryAnnouncer.onTick(nowMs)
+    mesh.announcements.onTick()
+    // Last: sends what the tick has produced.
+    this.flush()
+  }
+
+  /** Keeps a link to every live peer: a broken link is the fastest sign of a failure. */
+  #dialLivePeers(nowMs: number): void {
+    const { members, pool } = this.#mesh
+    for (const { id, isAlive, isLinkUp } of members.peerStatuses.all()) {
+      // The link may have come up before gossip knew the peer.
+      if (isAlive && !isLinkUp && pool.to(id) !== undefined) members.peerStatuses.onLinkUp(id, nowMs)
+    }
+  }
+
+  // The rest of this class decides how often to tick.
+
+  start(): void {
+    this.#lastActiveMs = this.#mesh.clock.monotonicMs()
+    this.#tick()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** Installs the loop's hooks in the standalone node. */
+  attach(): void {
+    const { idleMode, pause } = this.#mesh.node.state
+    pause.onEnd = () => this.flush()
+    idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent
+    idleMode.onEnd(() => {
+      this.#isIdle = false
+      this.#scheduleTick(TICK_MS)
+    })
+  }
+
+  /** The watchdog thread notices a blocked event loop only by a missed tick, so ticks must be frequent when it matters. */
+  followWatchers(): void {
+    const { context } = this.#mesh.pool
+    context.onWork = () => {
+      if (this.#isIdle) this.#resumeFastTicks()
+    }
+    context.onWatched = () => {
+      this.#watchedMs = this.#mesh.clock.monotonicMs()
+      if (this.#usesLongTick) this.#scheduleTick(IDLE_TICK_MS)
+    }
+  }
+
+  expediteTick(): void {
+    this.#lastActiveMs = this.#mesh.clock.monotonicMs()
+    this.#resumeFastTicks()
+  }
+
+  #tick(): void {
+    if (this.#isStopped) return
+    const nowMs = this.#mesh.clock.monotonicMs()
+    this.#tickComponents(nowMs)
+    if (this.#hasActivity) this.#lastActiveMs = nowMs
+    this.#workFrames = this.#mesh.pool.context.counters.workFrames
+    this.#isIdle = nowMs - this.#lastActiveMs >= IDLE_AFTER_MS
+    this.#scheduleTick(this.#isIdle && !this.#mesh.pool.context.isProbing ? IDLE_TICK_MS : TICK_MS)
+  }
+
+  /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
+  #checkIdleMode(): void {
+    if (this.#hasActivity || this.#hasPendingRequests) this.#mesh.node.state.idleMode.end()
+    else if (this.#usesLongTick && this.#mesh.replication.repairSchedule.isActive)
+      this.#scheduleTick(IDLE_TICK_MS)
+  }
+
+  #resumeFastTicks(): void {
+    if (this.#mesh.node.state.idleMode.isOn) this.#mesh.node.state.idleMode.end()
+    else if (this.#isIdle) this.#scheduleTick(TICK_MS)
+    this.#isIdle = false
+  }
+
+  #scheduleTick(intervalMs: number): void {
+    const nowMs = this.#mesh.clock.monotonicMs()
+    const { isOn } = this.#mesh.node.state.idleMode
+    const isWatched = nowMs - this.#watchedMs < IDLE_INTERVAL_MS
+    // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
+    this.#usesLongTick = isOn && !isWatched && !this.#mesh.replication.repairSchedule.isActive
+    const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
+    this.#nextTickMs = tickMs
+    const earliestMs = this.#mesh.pauses.expectTick(tickMs)
+    this.#mesh.pool.context.tickDueMs = earliestMs
+    this.#mesh.pool.context.isIdle = isOn
+    this.#mesh.busy.expectTick(earliestMs)
+    // Ignore the timer of a tick that was rescheduled.
+    this.#mesh.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
+  }
+
+  /**
+   * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node,
+   * and no slot is changing owners. One tick per second is then enough (idle-mode.ts).
+   */
+  get #isQuiescent(): boolean {
+    const { decommission, peerStatuses } = this.#mesh.members
+    if (this.#mesh.eventLog.memberMessages.isWaiting || this.#hasPendingRequests) return false
+    for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
+      const isResponsive =
+        isAlive &&
+        isLinkUp &&
+        this.#mesh.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
+      if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
+    }
+    return (
+      decommission.state === 'staying' && this.#mesh.replication.isSettled && this.#mesh.readiness.isSteady
+    )
+  }
+
+  /** True if a request, a client or a reply is waiting for other nodes. */
+  get #hasPendingRequests(): boolean {
+    const { parking, blockingRequests } = this.#mesh.routing
+    return (
+      this.#mesh.routing.forwardProtocol.forwards.count +
+        parking.count +
+        blockingRequests.remote.count +
+        this.#mesh.replication.logWriter.waitingCount >
+      0
+    )
+  }
+
+  /** True if the links carried anything other than keepalives since the last tick. */
+  get #hasActivity(): boolean {
+    return this.#mesh.pool.context.counters.workFrames !== this.#workFrames
+  }
+}
