@@ -17,15 +17,7 @@ import { DiskFailure } from '../disk/data-directory.ts'
 import { Disk } from '../disk/disk.ts'
 import { type HttpOptions, openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import { meshSettings } from '../mesh/membership/settings.ts'
-import { awaitsReadmission, servesWithoutThisHost } from '../node/control/host-shutdown.ts'
 import { Node } from '../node/standalone/node.ts'
-import {
-  addressesOf,
-  type OpenMeshOptions,
-  openMesh,
-  type RunningMesh,
-  reachableHost,
-} from '../node/wiring/adapters.ts'
 import type { NodePorts } from '../redis/session/node-state.ts'
 import { protectedModeError } from '../redis/session/protected-mode.ts'
 import { guardOf, isAssertionFailure, type OnError } from '../runtime/assertion.ts'
@@ -42,7 +34,15 @@ import { missingFeatureError } from '../transport/runtime-support.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { availableBindHosts } from './bind-hosts.ts'
 import { RealDirectory } from './disk-directory.ts'
+import { awaitsReadmission, servesWithoutThisHost } from './host-shutdown.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
+import {
+  addressesOf,
+  type OpenMeshOptions,
+  openMesh,
+  type RunningMesh,
+  reachableHost,
+} from './mesh-adapters.ts'
 import { persistenceWarnings, redisFilesError } from './redis-files.ts'
 import { generateId, systemPorts } from './system.ts'
 import { NodeTransfers } from './transfer/node-transfers.ts'

@@ -17,7 +17,7 @@ import { majorityOf } from '../../raft/majority.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import { forgottenAutomatically } from '../../runtime/log/member-texts.ts'
 import type { Management } from '../management/management.ts'
-import type { MeshReadiness } from './readiness.ts'
+import type { MeshReadiness } from '../readiness/readiness.ts'
 
 export interface AutomaticForgetDeps {
   readonly members: MeshMembers

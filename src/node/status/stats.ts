@@ -5,9 +5,9 @@
 
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshInterface, Stat, StatMetric } from '../../redis/session/mesh-interface.ts'
+import { replyCacheStats } from '../management/cache-status.ts'
 import { metrics } from '../metrics/mesh-metrics.ts'
 import type { MeshNode } from '../wiring/mesh-node.ts'
-import { replyCacheStats } from './cache-status.ts'
 import { replicationStats } from './replication-stats.ts'
 
 export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {

@@ -11,15 +11,15 @@ import { planOf } from '../../mesh/placement/plan.ts'
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { applyOrder } from '../../mesh/replication/store/database-order.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import { Announcements } from '../../transport/announcements.ts'
 import type { OtherMeshes } from '../control/other-meshes.ts'
 import type { PlacementController } from '../control/placement-controller.ts'
-import type { MeshReadiness } from '../control/readiness.ts'
 import { EdgeNode } from '../edge/edge-node.ts'
 import type { Failover } from '../failover/failover.ts'
+import type { MeshReadiness } from '../readiness/readiness.ts'
 import type { Base } from './base.ts'
-import type { MeshRouting } from './routing.ts'
 
 /** Constructed in later steps, so only callbacks may read them. */
 interface LaterComponents {

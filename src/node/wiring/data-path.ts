@@ -4,9 +4,9 @@
 
 import type { MeshReplication, ReplicationListeners } from '../../mesh/replication/mesh-replication.ts'
 import { MeshEviction } from '../../mesh/replication/writes/remote-eviction.ts'
+import { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { Base } from './base.ts'
 import type { Cluster } from './cluster.ts'
-import { MeshRouting } from './routing.ts'
 
 export type DataPath = ReturnType<typeof createDataPath>
 

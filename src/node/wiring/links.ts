@@ -6,6 +6,7 @@
 import type { Membership } from '../../../gossip/index.ts'
 import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
 import type { FailureDetection } from '../../mesh/services/failure-detection.ts'
@@ -19,7 +20,6 @@ import type { Link } from '../../transport/link.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import type { EdgeLinks } from '../edge/edge-links.ts'
 import type { EdgeNode } from '../edge/edge-node.ts'
-import type { MeshRouting } from './routing.ts'
 
 interface EdgeLinkDeps {
   readonly clock: MeshClock

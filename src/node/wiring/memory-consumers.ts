@@ -3,13 +3,13 @@
  */
 
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { MeshObservers } from '../../mesh/services/observers.ts'
 import type { MeshPubsub } from '../../mesh/services/pubsub.ts'
 import type { MemoryBudget } from '../../redis/session/memory-budget.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Tombstones } from '../../store/tombstones.ts'
 import type { Pool } from '../../transport/pool.ts'
-import type { MeshRouting } from './routing.ts'
 
 interface MeshComponents {
   readonly observers: MeshObservers

@@ -8,6 +8,7 @@ import type { MeshReplication, ReplicationListeners } from '../../mesh/replicati
 import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { Forwards } from '../../mesh/routing/forwarding/forwards.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { MeshCatalogs } from '../../mesh/services/catalogs/catalogs.ts'
 import type { OrderedChanges } from '../../mesh/services/catalogs/ordered-changes.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
@@ -23,9 +24,8 @@ import {
 import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { OtherMeshes } from '../control/other-meshes.ts'
-import type { MeshReadiness } from '../control/readiness.ts'
+import type { MeshReadiness } from '../readiness/readiness.ts'
 import type { Node } from '../standalone/node.ts'
-import type { MeshRouting } from './routing.ts'
 
 /** The mesh node. It is still under construction when the listeners are created, so they must not read it before they are called. */
 export interface ReplicationObservers {

@@ -205,7 +205,7 @@ export interface ServiceProblem {
   readonly advice: string
 }
 
-/** The result of the health rule for one node (src/node/control/readiness.ts). */
+/** The result of the health rule for one node (src/node/readiness/readiness.ts). */
 export interface ServiceHealth {
   /** Requests succeed, apart from errors that every node would return. */
   readonly isServing: boolean

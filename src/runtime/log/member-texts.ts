@@ -111,7 +111,7 @@ export function unreachable(names: Names, consequence: string): string {
   return consequence === '' ? message : `${message}: ${consequence}`
 }
 
-/** The new primaries serve only after an election, which may stall. src/node/control/readiness.ts reports that. */
+/** The new primaries serve only after an election, which may stall. src/node/readiness/readiness.ts reports that. */
 export function failingOverTo(primaries: Names): string {
   return primaries.length === 0 ? '' : `failing over to ${formatList(primaries)}`
 }

@@ -72,7 +72,7 @@ export const controlVerbs = {
     reply: { fields: [], bodyBytesMax: 2 ** 18 },
   },
   /**
-   * Opens a point-in-time snapshot (src/node/standalone/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
+   * Opens a point-in-time snapshot (src/node/control/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
    * and its slots in the same form.
    */
   snapshotOpen: {

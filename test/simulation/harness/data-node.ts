@@ -206,7 +206,7 @@ export class DataNode {
     if (this.node.state.disk?.isLoading === false) this.node.state.disk.save()
   }
 
-  /** Resolves the seed hostnames and starts the node, mirroring src/node/wiring/adapters.ts. */
+  /** Resolves the seed hostnames and starts the node, mirroring src/process/mesh-adapters.ts. */
   #startWithNames(seedNames: readonly string[], resolve: (name: string) => readonly string[]): void {
     const { membership } = this.mesh
     const after = (delayMs: number, run: () => void): void =>

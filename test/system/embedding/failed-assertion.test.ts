@@ -98,7 +98,7 @@ test('on assertion failure, the process logs the invariant and its state, and ex
     JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
   const program = `
     const { assertionFailed } = await import(${source('runtime/assertion.ts')})
-    const { MeshReadiness } = await import(${source('node/control/readiness.ts')})
+    const { MeshReadiness } = await import(${source('node/readiness/readiness.ts')})
     const { freePorts } = await import(${source('process/embedding/free-ports.ts')})
     const { runNode } = await import(${source('process/run-node.ts')})
     MeshReadiness.prototype.onTick = () => assertionFailed('The test wants this.', { slot: 5 })

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DOWN } from '../../../../src/mesh/routing/forwarding/refusals.ts'
-import { cacheReportOf } from '../../../../src/node/status/cache-status.ts'
+import { cacheReportOf } from '../../../../src/node/management/cache-status.ts'
 import { SHARDED } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { CacheFixture, NEW, OLD } from '../../../simulation/workloads/local-reads/fixture.ts'

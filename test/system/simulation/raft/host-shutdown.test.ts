@@ -3,7 +3,7 @@
 // A node without persistence that stops together with its host. Each simulated node is a host of its own.
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { awaitsReadmission, servesWithoutThisHost } from '../../../../src/node/control/host-shutdown.ts'
+import { awaitsReadmission, servesWithoutThisHost } from '../../../../src/process/host-shutdown.ts'
 import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 
 testIdleAndLoaded(

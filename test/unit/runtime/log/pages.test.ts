@@ -12,10 +12,10 @@ import test from 'node:test'
 import { Config } from '../../../../src/config/index.ts'
 import { describeSplitBrainStrategy } from '../../../../src/config/split-brain.ts'
 import * as refusals from '../../../../src/mesh/routing/forwarding/refusals.ts'
-import { NOT_SERVING } from '../../../../src/node/control/readiness.ts'
 import { discoveryText, twoMeshes, waitingFor } from '../../../../src/node/management/health.ts'
 import { type MismatchReport, mismatchText } from '../../../../src/node/management/scrub-reports.ts'
-import { NO_SEED } from '../../../../src/node/wiring/adapters.ts'
+import { NOT_SERVING } from '../../../../src/node/readiness/readiness.ts'
+import { NO_SEED } from '../../../../src/process/mesh-adapters.ts'
 import {
   conflictingHistories,
   newPreferredPrimary,

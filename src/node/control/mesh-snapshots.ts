@@ -25,8 +25,8 @@ import { EMPTY_BODY, type Failed, type FrameOf, type PeerChannel } from '../../t
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { Snapshots } from './snapshots.ts'
-import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots.ts'
+import type { Snapshots } from '../standalone/snapshots.ts'
+import { type SnapshotReader, type SnapshotSource, THIS_NODE } from '../standalone/snapshots.ts'
 
 export interface MeshSnapshotsDeps {
   readonly forwardProtocol: ForwardProtocol

@@ -26,6 +26,7 @@ import {
   WAS_RESET,
   waitingForData,
 } from '../../mesh/routing/forwarding/refusals.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import { majorityOf } from '../../raft/majority.ts'
 import type {
@@ -38,9 +39,8 @@ import type { NodeState } from '../../redis/session/node-state.ts'
 import { formatList } from '../../runtime/log/operator-log.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Pool } from '../../transport/pool.ts'
+import type { OtherMeshes } from '../control/other-meshes.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
-import type { MeshRouting } from '../wiring/routing.ts'
-import type { OtherMeshes } from './other-meshes.ts'
 import { ServedSlots, type ServedSlotsDeps } from './served-slots.ts'
 import * as problems from './service-problems.ts'
 import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'

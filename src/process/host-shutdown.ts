@@ -5,10 +5,10 @@
  * hosts that already have it, rarely finish within `shutdown-timeout`, and be undone when the host returns. So its nodes give up
  * only their primary roles, provided that the other hosts can serve every key. They get their copies back when they restart.
  */
-import { joinAddress } from '../../../gossip/index.ts'
-import { locationsOf } from '../../mesh/membership/locations.ts'
-import { majorityOf } from '../../raft/majority.ts'
-import type { MeshNode } from '../wiring/mesh-node.ts'
+import { joinAddress } from '../../gossip/index.ts'
+import { locationsOf } from '../mesh/membership/locations.ts'
+import type { MeshNode } from '../node/wiring/mesh-node.ts'
+import { majorityOf } from '../raft/majority.ts'
 
 /** False, for example, on one or two hosts, or while the host that was restarted before is still copying its data. */
 export function servesWithoutThisHost({ memberSource, node, roles }: MeshNode): boolean {

@@ -3,14 +3,14 @@
  */
 
 import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
+import type { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { Stat } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import { printable } from '../../redis/stats/key-prefix.ts'
 import type { MissCount } from '../../redis/stats/miss-reasons.ts'
 import type { Pool } from '../../transport/pool.ts'
-import type { CacheReport, ReplyCacheReport } from '../management/cache-reports.ts'
 import { metrics } from '../metrics/mesh-metrics.ts'
-import type { MeshRouting } from '../wiring/routing.ts'
+import type { CacheReport, ReplyCacheReport } from './cache-reports.ts'
 
 export interface CacheStatusDeps {
   readonly node: { readonly state: NodeState }
