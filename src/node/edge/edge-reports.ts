@@ -46,7 +46,7 @@ const LIST_TIMEOUT_MS = 2 * REPORT_TIMEOUT_MS
 const NAME_LENGTH_MAX = 64
 
 /** Lets concurrent callers share one collection. */
-export abstract class EdgeListCollector {
+abstract class EdgeListCollector {
   readonly #pause: Pause
   /** The callers that share the collection in progress. */
   #listeners: Listener[] = []

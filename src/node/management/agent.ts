@@ -13,7 +13,7 @@ import type { MeshSettings } from '../../mesh/membership/settings.ts'
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import type { SlotRoles } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
-import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
+import type { LocalMeshView, OtherMesh } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { LatencyBuckets } from '../../redis/stats/latency-buckets.ts'
 import type { MissCount } from '../../redis/stats/miss-reasons.ts'
@@ -25,10 +25,8 @@ import { certificateProblems } from '../../transport/certificate-problems.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { EdgeListCollector } from '../edge/edge-reports.ts'
-import type { MeshReadiness } from '../readiness/readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
-import type { CacheReport } from './cache-reports.ts'
+import type { CacheReport, EdgeList } from './cache-reports.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import { memoryReportOf } from './memory-diagnosis.ts'
 import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
@@ -43,9 +41,9 @@ export interface ManagedMesh {
   readonly pool: Pool
   readonly roles: SlotRoles
   readonly settings: MeshSettings
-  readonly edgeReports: EdgeListCollector
+  readonly edgeReports: { collect(done: (list: EdgeList) => void): void }
   readonly clockReports: { readonly skewMs: number }
-  readonly readiness: MeshReadiness
+  readonly readiness: { readonly awaited: LocalMeshView['awaited']; readonly silentSeeds: readonly string[] }
   readonly eventLog: MeshEventLog
   readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
   readonly relayedLinks: { list(): NodeCondition['relayedLinks'] }

@@ -12,6 +12,7 @@
  * stale result.
  */
 
+import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
 import type { Membership } from '../../../gossip/index.ts'
 import { meshIdText } from '../../../gossip/index.ts'
 import type { MemberSource } from '../../mesh/membership/member-source.ts'
@@ -39,7 +40,6 @@ import type { NodeState } from '../../redis/session/node-state.ts'
 import { formatList } from '../../runtime/log/operator-log.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Pool } from '../../transport/pool.ts'
-import type { OtherMeshes } from '../control/other-meshes.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
 import { ServedSlots, type ServedSlotsDeps } from './served-slots.ts'
 import * as problems from './service-problems.ts'
@@ -55,7 +55,7 @@ export interface ReadinessDeps extends ServedSlotsDeps, ServiceReportsDeps {
   readonly edge: { mustWait(solePrimaryId: string | undefined): boolean } | undefined
   readonly eventLog: MeshEventLog
   readonly disk: { readonly failover: { readonly isBreakingLinks: boolean } } | undefined
-  readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
+  readonly otherMeshes: { readonly first: OtherMesh | null; readonly refusal: string | undefined }
 
   readonly routing: Pick<MeshRouting, 'release' | 'router'>
   /** Brings the next tick forward if this node is idle. */

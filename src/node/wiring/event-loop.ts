@@ -1,10 +1,10 @@
 /**
- * When a mesh node's components run, and in which order. They react to requests and frames at once, but send nothing then:
+ * When a mesh node's components run, and in which order. They handle requests and frames as these arrive, and do the rest in two steps:
  *
  *   flush   at the end of each event loop iteration in which a component has called `wake`, sends what has accumulated
  *   tick    every 50 ms, or less often on an idle node, handles timeouts and background work
  *
- * A comment on a call states what must come before or after it. Calls without one may run in any order.
+ * A comment on a call says what must come before or after it, and why. Replication and routing pass both steps on to their parts.
  */
 
 import type { MeshDisk } from '../../disk/mesh-disk.ts'
