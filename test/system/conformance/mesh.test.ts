@@ -41,13 +41,34 @@ import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
 /** Requests that need atomic access to keys in multiple slots are refused with -CROSSSLOT, as in Redis Cluster. */
 const REFUSED = [
+  'BITOP',
   'BLMOVE',
   'BLMPOP',
   'BLPOP',
   'BRPOP',
   'BRPOPLPUSH',
   'BZMPOP',
+  'COPY',
+  'GEORADIUS',
+  'GEORADIUSBYMEMBER',
+  'GEOSEARCHSTORE',
+  'LMOVE',
+  'LMPOP',
   'MSETNX',
+  'PFMERGE',
+  'RENAME',
+  'RENAMENX',
+  'RPOPLPUSH',
+  'SDIFFSTORE',
+  'SINTERSTORE',
+  'SMOVE',
+  'SORT',
+  'SUNIONSTORE',
+  'ZDIFFSTORE',
+  'ZINTERSTORE',
+  'ZMPOP',
+  'ZRANGESTORE',
+  'ZUNIONSTORE',
   // A queued request has already been replied to, so MULTI only accepts keys from one slot.
   'MULTI',
 ]
@@ -68,7 +89,6 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
     /WATCH ignores changes of consumer/,
     'WATCH compares versions, and each change of a group makes a new one',
   ],
-  [/over several keys when memory is full/, 'what turns out to keep nothing needs no room'],
   [
     /inside a transaction when memory is full/,
     'the coordinator does not know whether the primary that runs EXEC has memory left',
@@ -154,5 +174,5 @@ conformance(
 )
 
 test('the requests refused because of keys on several nodes are exactly those listed here', () => {
-  if (hasRealRedis()) assert.deepEqual([...refused].sort(), REFUSED)
+  if (hasRealRedis()) assert.deepEqual([...refused].sort(), REFUSED.toSorted())
 })

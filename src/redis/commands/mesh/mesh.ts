@@ -430,7 +430,7 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...READ_SPEC, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
-  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|SINGLE-PRIMARY|SHARDED [FORCE]]', summary: 'Returns or sets the placement mode' },
+  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[SINGLE-PRIMARY|SHARDED]', summary: 'Returns or sets the placement mode' },
   { ...READ_SPEC, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the `key-groups` prefix patterns, which map related keys to one hash slot' },
   { ...READ_SPEC, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns the maximum request size and argument size' },
   { ...READ_SPEC, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },
