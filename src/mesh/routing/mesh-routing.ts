@@ -190,7 +190,6 @@ export class MeshRouting {
         space,
         tracer,
         wake,
-        fingerprint: () => members.placement.fingerprint,
       },
       this.#requestListeners(),
     )

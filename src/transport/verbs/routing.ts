@@ -55,8 +55,8 @@ const areHitSamples = isListOf(isTupleOf(isU32, isSampledKey, isU32), HIT_SAMPLE
 
 export const routingVerbs = {
   /**
-   * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
-   * none), and the write permit: a fencing token generation and a deadline for starting writes (fencing.ts).
+   * Forwards raw requests to their slots' primary. Fields: number of the previous frame (0 = none), and the write permit:
+   * a fencing token generation and a deadline for starting writes (fencing.ts).
    *
    * Reply: the raw replies. If the previous frame has not arrived, nothing is executed and the reply identifies the
    * last frame received. The reply fields are for replicas with a read lease: the log index up to which they must have
@@ -68,9 +68,11 @@ export const routingVerbs = {
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: tuple<
-      [fingerprint: number, previousFrame: number, permitGeneration: number, permitDeadlineMs: number]
-    >(isFingerprint, isU32, isCount, isCount),
+    fields: tuple<[previousFrame: number, permitGeneration: number, permitDeadlineMs: number]>(
+      isU32,
+      isCount,
+      isCount,
+    ),
     bodyBytesMax: longBodyBytesMax,
     reply: { ...values, fields: tuple<[requiredIndex: number, visibleIndex: number]>(isCount, isCount) },
   },

@@ -48,7 +48,7 @@ class Side {
     pool.request(
       this.peerId,
       verbs.forward,
-      [1, 0, 0, 0],
+      [0, 0, 0],
       Buffer.from(text),
       Number.POSITIVE_INFINITY,
       (outcome) => this.answers.push(outcome.kind === 'reply' ? outcome.body.toString() : outcome.reason),

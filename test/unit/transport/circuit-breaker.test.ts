@@ -88,7 +88,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
     outcomes.push(outcome.kind === 'reply' ? 'reply' : `${outcome.reason}: ${outcome.detail}`)
-  const request = () => a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), 500, note)
+  const request = () => a.pool.request('b', verbs.forward, [0, 0, 0], Buffer.alloc(1), 500, note)
   for (let second = 0; second < 20; second++) {
     for (let i = 0; i < 10; i++) request()
     world.run(1000)
@@ -112,7 +112,7 @@ test('requests without a deadline are sent even if the circuit is open', () => {
   let received = 0
   b.verbs.bind('forward', () => void received++)
   const request = (deadlineMs: number) =>
-    a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), deadlineMs, () => {})
+    a.pool.request('b', verbs.forward, [0, 0, 0], Buffer.alloc(1), deadlineMs, () => {})
   for (let i = 0; i < 30; i++) {
     request(200)
     world.run(100)
@@ -134,7 +134,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   })
   const circuitAfter = (steps: number) => {
     for (const end = step + steps; step < end; step++) {
-      a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), 500, () => {})
+      a.pool.request('b', verbs.forward, [0, 0, 0], Buffer.alloc(1), 500, () => {})
       world.run(100)
       for (const one of owed) if (one.step + delaySteps <= step) one.reply()
       owed = owed.filter((one) => one.step + delaySteps > step)
@@ -152,8 +152,7 @@ test('a peer that replied too late for a long time gets all requests within a se
 test('deadlines that pass while this process is paused do not open the circuit of a healthy peer', () => {
   const { a, b, world } = linkedPair()
   b.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
-  for (let i = 0; i < 10; i++)
-    a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), 500, () => {})
+  for (let i = 0; i < 10; i++) a.pool.request('b', verbs.forward, [0, 0, 0], Buffer.alloc(1), 500, () => {})
   world.clock.nowMs += 3000
   a.pool.onTick(world.clock.nowMs)
   assert.equal(a.pool.linkHealth('b')?.circuit, 'closed')

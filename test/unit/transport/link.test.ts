@@ -27,7 +27,7 @@ function pairOf(linkLimits: Partial<LinkLimits> = {}, isBeating = () => false) {
   assert.ok(a.pool.isUp('b') && b.pool.isUp('a'))
   const outcomes: string[] = []
   const request = (text: string, deadlineMs = 1000) =>
-    a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.from(text), deadlineMs, (outcome) =>
+    a.pool.request('b', verbs.forward, [0, 0, 0], Buffer.from(text), deadlineMs, (outcome) =>
       outcomes.push(`${text.slice(0, 8)} ${textOf(outcome)}`),
     )
   return { world, a, b, outcomes, request }
@@ -295,11 +295,11 @@ test('malformed frames of a known verb close the link and are counted', () => {
   const cases: [string, (unknownPeer: RawPeer) => void][] = [
     ['wrong arity', (s) => s.send(verbs.monitorLines.number, 0, [])],
     ['wrong type', (s) => s.send(verbs.monitorLines.number, 0, ['x'])],
-    ['a request without a number', (s) => s.send(verbs.forward.number, 0, [1, 0, 0, 0])],
+    ['a request without a number', (s) => s.send(verbs.forward.number, 0, [0, 0, 0])],
     ['a statement with a number', (s) => s.send(verbs.monitorLines.number, 5, [1])],
     ['a body where none may be', (s) => s.send(verbs.ping.number, 5, [], body)],
     ['a second hello', (s) => s.send(verbs.hello.number, 0, s.helloFields())],
-    ['a number that is in use', (s) => s.send(verbs.forward.number, 8, [1, 0, 0, 0], body, 2)],
+    ['a number that is in use', (s) => s.send(verbs.forward.number, 8, [0, 0, 0], body, 2)],
     ['a header beyond its frame', (s) => s.write(Buffer.from([0, 0, 0, 5, 0, 90, 0x92, 1, 0]))],
     ['a header that is none', (s) => s.write(Buffer.from([0, 0, 0, 5, 0, 3, 0x91, 0x91, 0x91]))],
     ['a length beyond all bounds', (s) => s.write(Buffer.from([0xff, 0xff, 0xff, 0xff, 0, 0]))],

@@ -109,7 +109,7 @@ for (const [name, id, before, after] of [
     const { data, dialler, keys, ownKeys, world } = connectWithKey(id, before)
     const [served, outcomes]: [unknown[], string[]] = [[], []]
     data.verbs.bind('forward', (from, { correlation, fields }) => {
-      served.push(fields[1])
+      served.push(fields[0])
       world.clock.after(30, () => from.reply(correlation, [0, 0]))
     })
     for (let number = 0; number < 700; number++) {
@@ -117,7 +117,7 @@ for (const [name, id, before, after] of [
       if (number === 10) ownKeys.replace([after])
       if (number === 50) keys.replace([NEW, OLD])
       if (number === 200) keys.replace([NEW])
-      dialler.pool.request('data', verbs.forward, [0, number, 0, 0], EMPTY_BODY, 1000, ({ kind }) =>
+      dialler.pool.request('data', verbs.forward, [number, 0, 0], EMPTY_BODY, 1000, ({ kind }) =>
         outcomes.push(kind),
       )
       world.run(10)

@@ -47,7 +47,7 @@ test('a member whose port is closed is dialed up to ten times a second, and requ
   assert.ok(dials > 100 && dials <= 201, `${dials} dials in 20 s`)
   assert.equal(a.pool.send('b', verbs.gossip, [], body), false)
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
+  a.pool.request('b', verbs.forward, [0, 0, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
   world.run(0)
   assert.deepEqual(outcomes, ['failed'])
   world.node('b', { generation: 2 })
@@ -82,7 +82,7 @@ test('a restarted peer replaces its former process, whose requests fail', () => 
   b.verbs.bind('forward', () => {})
   world.connectAll()
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 60000, (outcome) =>
+  a.pool.request('b', verbs.forward, [0, 0, 0], body, 60000, (outcome) =>
     outcomes.push(outcome.kind === 'failed' ? outcome.detail : outcome.kind),
   )
   world.run(10)
@@ -219,7 +219,7 @@ test('close ends all links and fails every request', () => {
   b.verbs.bind('forward', () => {})
   world.connectAll()
   const outcomes: string[] = []
-  a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
+  a.pool.request('b', verbs.forward, [0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
   a.pool.close()
   assert.deepEqual(outcomes, ['failed'])

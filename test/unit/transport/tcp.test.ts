@@ -115,7 +115,7 @@ test('requests of every size get replies over TCP, with both sides dialing', asy
     ] as const)
       for (const size of sizes) {
         const sent = Buffer.alloc(size, size % 251)
-        from.pool.request(to, verbs.forward, [1, 0, 0, 0], sent, 15000, (outcome) => {
+        from.pool.request(to, verbs.forward, [0, 0, 0], sent, 15000, (outcome) => {
           assert.equal(outcome.kind, 'reply')
           if (outcome.kind === 'reply') assert.ok(outcome.body.equals(sent))
           doneCount++

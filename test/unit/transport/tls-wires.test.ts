@@ -96,7 +96,7 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
     a.pool.request(
       'b',
       verbs.forward,
-      [0, 0, 0, 0],
+      [0, 0, 0],
       body,
       1000,
       (outcome) => outcome.kind === 'reply' && replies.push(Buffer.from(outcome.body)),
@@ -131,7 +131,7 @@ test('a relay sees only ciphertext and cannot alter it', async (context) => {
     assert.deepEqual([a.pool.viaOf('c'), c.pool.viaOf('a')], [['b'], ['b']])
     const echo = (body: Buffer) =>
       new Promise((resolve) =>
-        a.pool.request('c', verbs.forward, [0, 0, 0, 0], body, 1000, (outcome) =>
+        a.pool.request('c', verbs.forward, [0, 0, 0], body, 1000, (outcome) =>
           resolve(outcome.kind === 'reply' && outcome.body.equals(body)),
         ),
       )

@@ -85,8 +85,6 @@ export interface ProtocolDeps {
   readonly grantedLeases: GrantedLeases
   readonly heldLeases: HeldLeases
   readonly tracer: ForwardTracer | null
-  /** Hash of the slot-to-owner assignment. */
-  fingerprint(): number
   wake(): void
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
@@ -318,7 +316,7 @@ export class ForwardProtocol {
   #bind(table: Verbs): void {
     table.bind('forward', (from, arrival) => {
       const { bytes, correlation, end, fields, start } = arrival
-      const previousFrame = fields[1]
+      const previousFrame = fields[0]
       const { generation, id } = from.peer
       if (rawRequestsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
       const number = frameNumberOf(bytes, start)
@@ -382,7 +380,7 @@ export class ForwardProtocol {
     const { pool, queuesWhileDialing } = this.#deps
     if (!queuesWhileDialing && !pool.isUp(peerId))
       return pool.context.fail(call.onOutcome, 'refused', 'the link is not up')
-    const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs] as const
+    const fields = [previous, permit.generation, permit.deadlineMs] as const
     pool.request(peerId, verbs.forward, fields, body, FORWARD_DEADLINE_MS, call.onOutcome, 0, length)
   }
 

@@ -64,7 +64,7 @@ export class ServedFrame {
    */
   run(from: PeerChannel, arrival: FrameOf<'forward'>): boolean {
     const { bytes, end, fields, start } = arrival
-    const { 2: permitGeneration, 3: permitDeadlineMs } = fields
+    const { 1: permitGeneration, 2: permitDeadlineMs } = fields
     const { id } = from.peer
     const forwarded = this.#forwarded
     const { session } = forwarded

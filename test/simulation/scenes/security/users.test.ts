@@ -241,14 +241,7 @@ test('data nodes check every request of a link with an edge key against its user
   const forwarded = (...args: (string | Buffer)[]): string => {
     const body = requestBody(headOf(0, true, false), 0, Args.fromList(args).bytes)
     const { deadlineMs, generation } = edge.mesh.routing.forwardProtocol.fencing.issue(primaryId)
-    return forge(
-      mesh,
-      edge,
-      primaryId,
-      verbs.forward,
-      [edge.mesh.placement.fingerprint, 0, generation, deadlineMs],
-      body,
-    )
+    return forge(mesh, edge, primaryId, verbs.forward, [0, generation, deadlineMs], body)
   }
   const bytes = (...args: string[]): Buffer => Args.fromList(args).bytes
   assert.match(forwarded('SET', 'a', '1'), /\+OK/)
