@@ -56,8 +56,6 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 /** What membership needs to know of this node's shards. `MeshReplication` provides it. */
 export interface LocalShards {
   readonly modeSwitch: { readonly epoch: number; follow(epoch: number): void }
-  /** True if no slot of this node is pending or being copied. */
-  readonly isSettled: boolean
   /** The number of slots that this node has yet to hand over. */
   readonly migratingCount: number
   /** The number of slots that this node has handed over, but not yet deleted. */
@@ -117,8 +115,8 @@ export interface MembersDeps {
   readonly settings: MeshSettings
 }
 
-/** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
-const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-factor']
+/** A mesh-wide setting. The directive of the same name applies only at bootstrap. */
+const FACTOR = 'replication-factor'
 
 /** A mesh-wide setting, so that it outlives the node that has noticed the loss. */
 const POSSIBLE_LOSS = 'possible-loss'
@@ -194,7 +192,7 @@ export class MeshMembers {
         ...membership,
         agreement: {
           ...membership.agreement,
-          rolesFor: (promoted, all) => this.groups.rolesFor(promoted, all, this.targetFactor),
+          rolesFor: (promoted, all) => this.groups.rolesFor(promoted, all, this.replicationFactor),
         },
       },
       {
@@ -242,18 +240,15 @@ export class MeshMembers {
   }
 
   get replicationFactor(): number {
-    return (
-      this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
-    )
+    return this.#edgeMemberList?.replicationFactor ?? this.#agreedFactor ?? this.#settings.replicationFactor
   }
 
-  get targetFactor(): number {
-    return this.#factorOf(TARGET_FACTOR) ?? this.replicationFactor
-  }
-
-  /** Returns false if this node is not a member. */
+  /**
+   * Only the placement changes at once. Each shard follows it one voter at a time, so that its quorums overlap.
+   * Returns false if this node is not a member.
+   */
   setReplicationFactor(factor: number): boolean {
-    return this.membership.generation.agreement.set(TARGET_FACTOR, String(factor))
+    return this.membership.generation.agreement.set(FACTOR, String(factor))
   }
 
   get placementMode(): PlacementMode {
@@ -334,23 +329,9 @@ export class MeshMembers {
     return this.membership.generation.agreement.state.settings.get(name)?.value
   }
 
-  #factorOf(name: string): number | undefined {
-    const factor = Number(this.setting(name))
+  get #agreedFactor(): number | undefined {
+    const factor = Number(this.setting(FACTOR))
     return Number.isInteger(factor) && factor >= 1 && factor <= REPLICATION_MAX ? factor : undefined
-  }
-
-  /**
-   * The leader changes the factor in steps of one, each after all members have seen the previous step. A lagging node's
-   * quorum therefore always overlaps the other nodes' quorums, as in Raft membership changes (thesis, 4.1).
-   */
-  #stepFactor(): void {
-    const { agreement } = this.membership.generation
-    const step = Math.sign(this.targetFactor - this.replicationFactor)
-    if (step === 0 || agreement.leaderId !== this.#settings.id) return
-    const isSeen = agreement.state.seen.size === agreement.state.members.size
-    const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
-    if (isSeen && areReady && this.#callbacks.shards().isSettled)
-      agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
   /**
@@ -472,7 +453,6 @@ export class MeshMembers {
 
   onTick(nowMs: number): void {
     this.decommission.onTick(nowMs)
-    this.#stepFactor()
     this.#sharePossibleLoss()
     this.#markUntrackedPeersDead()
     const { members } = this.membership.generation.agreement.state

@@ -192,7 +192,7 @@ export class PlacementController {
     const { eventLog, members, roles } = this.#deps
     if (!members.isReady || roles.primaryId(0) === undefined) return
     const hasSwitched = this.#loggedEpoch !== undefined && this.#loggedEpoch !== members.epoch
-    const hasStandbys = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
+    const hasStandbys = roles.isSinglePrimary && this.#dataNodeIds.length > members.replicationFactor
     const isNews = hasSwitched || (hasStandbys && !this.#hadStandbys)
     this.#loggedEpoch = members.epoch
     this.#hadStandbys = hasStandbys

@@ -118,11 +118,9 @@ export class Agent implements AgentMethods {
 
   #condition(): NodeCondition {
     const mesh = this.#mesh
-    const isChangingFactor =
-      mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
-      isRecovering: isChangingFactor || mesh?.replication.isSettled === false,
+      isRecovering: mesh?.replication.isSettled === false,
       problem: this.#node.mesh.health.problem ?? null,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,

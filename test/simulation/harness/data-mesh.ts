@@ -344,12 +344,12 @@ export class DataMesh {
     if (up.length !== this.size) return false
     const [first] = up
     for (const { mesh } of up) {
-      const { replicationFactor, targetFactor: wantedFactor } = mesh.members
+      const { replicationFactor } = mesh.members
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
       const isWaitingToMerge = phase === 'switching-to-single-primary' && isMergeBlocked(mesh)
       const isSwitching = mode !== phase && !isWaitingToMerge
-      if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
+      if (isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
       // A standby is ready before gossip has admitted it.

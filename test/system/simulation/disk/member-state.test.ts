@@ -445,7 +445,7 @@ test('the newest settings win, although a node with older ones forms the member 
   scene.runUntil('all are members', () => scene.mesh.up.every(({ mesh }) => mesh.members.isUp))
   scene.runFor(5000)
   assert.deepEqual(
-    scene.mesh.up.map(({ mesh }) => mesh.members.targetFactor),
+    scene.mesh.up.map(({ mesh }) => mesh.members.replicationFactor),
     [4, 4, 4],
   )
 })

@@ -308,10 +308,8 @@ test("nodes that restart with a different replication-factor adopt the mesh's va
   runUntilStable(mesh)
   assert.deepEqual(copies(), [3, 3, 3, 3, 3])
   assert.match(lines.join(), /configured with replication-factor 2, but uses the mesh's value: 3/)
-  const seen = new Set<number>()
   mesh.nodes[4]!.mesh.members.setReplicationFactor(5)
-  runUntil(mesh, 'five copies', () => seen.add(copies()[0]!) && copies()[0] === 5 && mesh.isStable, 20)
-  assert.deepEqual([...seen], [3, 4, 5])
+  runUntil(mesh, 'five copies', () => copies()[0] === 5 && mesh.isStable, 20)
   assert.deepEqual(
     mesh.up.map(({ node }) => node.space.keyCount[0]),
     [1, 1, 1, 1, 1],

@@ -25,9 +25,7 @@ const OLD = 3
 const KEYS = Array.from({ length: 1000 }, (_, at) => `k${at}`)
 
 function setFactor(mesh: DataMesh, factor: number): void {
-  const { members } = mesh.nodes[0]!.mesh
-  members.setReplicationFactor(factor)
-  runUntil(mesh, 'the leader has changed the factor', () => members.replicationFactor === factor, 0.1)
+  assert.ok(mesh.nodes[0]!.mesh.members.setReplicationFactor(factor))
 }
 
 function assertHandover(mesh: DataMesh, key: string, stallMs: number): void {
