@@ -107,7 +107,7 @@ function dispatchVerb(
     return ''
   }
   // 6. Check the peer's permissions, the fields and the body length against the verb's definition (verbs.ts). An edge
-  //    key is the restricted credential of a proxy node, tied to one ACL user.
+  //    key is the restricted credential of an edge node, tied to one ACL user.
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(spec))
     return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${spec.name}`
   if (link.peer.isEdge && spec.isForDataNodesOnly) return `an edge node is not permitted to send ${spec.name}`

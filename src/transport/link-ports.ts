@@ -39,7 +39,7 @@ export interface PeerIdentity {
   readonly address: Address
   /** The peer's serial number for this link. Orders the links that the peer dialed. */
   readonly linkSerial: number
-  /** The peer reads trace contexts (mesh/tracing/). */
+  /** The peer reads trace contexts (frame-contexts.ts). */
   readonly isTracing: boolean
   /** True for an edge node. Its address may be unreachable or belong to another node. */
   readonly isEdge: boolean

@@ -1,6 +1,6 @@
 /**
  * Reloads mesh-secret-file when it changes. An invalid file is ignored. File reads and key derivation run in Node's
- * thread pool, so they do not block requests. Each line holds a secret or an edge key (a proxy node's credential,
+ * thread pool, so they do not block requests. Each line holds a secret or an edge key (an edge node's credential,
  * limited to one ACL user).
  */
 import type { Buffer } from 'node:buffer'

@@ -19,7 +19,7 @@ import { edgeKeyOf, type MeshKey, MeshKeys, meshKeyOf } from './mesh-keys.ts'
 export interface MeshSecret {
   readonly keys: MeshKeys
   /**
-   * Set if this node has only an edge key: a proxy node's credential, limited to this ACL user. Undefined if it is
+   * Set if this node has only an edge key: an edge node's credential, limited to this ACL user. Undefined if it is
    * fully trusted.
    */
   readonly edgeUser: string | undefined

@@ -36,7 +36,7 @@ export interface VerbSpec {
   /** Determines whether the frame is deferred while a long script runs. The default, `data`, is deferred. */
   readonly kind?: InputKind
   /**
-   * May be sent by a node that has only an edge key: a proxy node's credential, limited to one ACL user. The handler
+   * May be sent by a node that has only an edge key: an edge node's credential, limited to one ACL user. The handler
    * checks the request against that key's user.
    */
   readonly isForEdgeKeys?: boolean

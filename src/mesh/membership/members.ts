@@ -1,9 +1,10 @@
 /**
  * Tracks mesh membership and this node's view of each peer, and derives the slot placement from them.
  *
- * Slot ownership depends only on the agreed membership, so it is the same on all nodes. The choice of primary depends
- * on this node's local view of its peers. The placement is either single-primary or sharded, and its epoch advances
- * with each switch between the two.
+ * The placement depends only on the agreed membership, so it is the same on all nodes. It says where the shards should be,
+ * and each shard decides by itself when to follow (desired-placement.ts). The view of the peers only ranks the candidates
+ * for a primary (primary-ranking.ts), which Raft elects. The placement is either single-primary or sharded, and its epoch
+ * advances with each switch between the two.
  */
 
 import {
@@ -132,7 +133,7 @@ export class MeshMembers {
   readonly peerStatuses: PeerStatuses
   readonly groups = new GroupAssignments()
   placement = new Placement([], 0, new Uint16Array(0))
-  /** True once this node has caught up: it may be a primary, and its votes count. */
+  /** True once this node has caught up on its copies, or needs none. */
   isReady = false
   hasResigned = false
   readonly decommission: Decommission

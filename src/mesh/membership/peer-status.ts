@@ -2,8 +2,8 @@
  * Tracks the status of each peer from three sources: gossip (liveness and metadata), links (up or refused), and traffic
  * (when the peer was last seen).
  *
- * Each node's gossip metadata announces its client address and whether it is ready. A newly started node stores the
- * writes it receives, but does not become a primary or vote until it has caught up.
+ * Each node's gossip metadata announces its client address and whether it is ready. A node is ready once it has caught up
+ * on its copies, or needs none. Who votes and who is elected is decided by the shards, not by this status.
  */
 import type { MemberRecord } from '../../../gossip/index.ts'
 import { areFingerprints } from '../../config/index.ts'

@@ -165,7 +165,7 @@ export class MeshRouting {
   readonly #resume = (session: Session, args: Args): void => this.forwardProtocol.resume(session, args)
 
   #createForwardProtocol(): ForwardProtocol {
-    const { clock, dispatch, executor, handlers, members, node, pool, queuesWhileDialing } = this.#deps
+    const { clock, dispatch, executor, handlers, node, pool, queuesWhileDialing } = this.#deps
     const { replication, roles, selfId, soon, space, wake } = this.#deps
     const { grantedLeases, heldLeases, readRounds, receipts, replicaView } = replication
     const tracer =

@@ -156,8 +156,8 @@ export class PlacementController {
   }
 
   /**
-   * Polls the owners, at a limited rate. Calls `run` if they all report this placement's hash and have recovered their
-   * slots.
+   * Polls the owners, at a limited rate. Calls `run` if they all report this placement's hash and have complete copies of
+   * their slots.
    */
   #ifOwnersSettled(nowMs: number, run: () => void): void {
     const { management, members, node, roles } = this.#deps

@@ -138,7 +138,7 @@ export class EdgeNode implements MemberLiveness, MemberSource {
     return this.#lists.keys().next().value
   }
 
-  /** The data nodes choose the primaries, so a link failure seen only by this node does not move any slot. */
+  /** The shards elect their primaries, so a link failure seen only by this node does not move any slot. */
   mayBePrimary(id: string): boolean {
     return this.#currentList?.members.get(id)?.mayBePrimary === true
   }

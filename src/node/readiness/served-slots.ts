@@ -1,9 +1,9 @@
 /**
  * Determines for which slots a request to this node would succeed, and from that, whether the node serves.
  *
- * THE PROBLEM. Each node chooses primaries from its own view of its peers. That view can look healthy while every
- * request fails, because the chosen primary follows another one, has no quorum or cannot commit. Counting failed
- * requests does not help: an idle node has none, and a node that a load balancer has removed would never recover.
+ * THE PROBLEM. A node routes to the primary that it last heard of, or to the likely winner of an election. Its routes can
+ * look healthy while every request fails, because that node was not elected, has no quorum or cannot commit. Counting failed
+ * requests does not help: an idle node has none, and a node that a load balancer has removed would never get another.
  *
  * THE RULES.
  *   1. A primary serves a slot if it can commit writes to it. It reports these slots on each of its links
@@ -13,10 +13,10 @@
  *      better elsewhere: a peer reports more, or most members are unreachable. Otherwise every node returns the same
  *      errors, and failing all health checks would turn a partial outage into a total one.
  *   4. Requests wait during a failover, so an unavailable slot counts only after a grace period. It counts immediately
- *      if no failover is possible, and on a node that has never served. Recovery always counts immediately.
+ *      if no failover is possible, and on a node that has never served. A return always counts immediately.
  *
- * EXAMPLE. A is the primary, followed by B and C in rank. C loses every route to A, and chooses B as its primary. B
- * still follows A, so its report lists no slots, and C stops serving after the grace period. A and B are unaffected.
+ * EXAMPLE. A is the primary, and B and C are its replicas. C loses every route to A, and expects B to be elected. B still
+ * follows A, so its report lists no slots, and C stops serving after the grace period. A and B are unaffected.
  * When the link returns, A sends its report on it, and C serves again without having received a request.
  */
 

@@ -4,7 +4,7 @@
  * Spreading the copies is not enough, because split-brain strategies count nodes. With 16, 4 and 4 nodes on three hosts,
  * every slot keeps its quorum when the first host fails, but `keep-majority` then downs the eight survivors. The
  * prediction therefore runs the configured strategy itself. Voters keep serving under the default
- * strategy (`MeshReplication.refusal`).
+ * strategy (`MeshReplication.isDowned`).
  */
 import { downedAfterCrash, type SplitBrainSettings, type StateMember } from '../../../gossip/index.ts'
 import { locationsOf, type MemberLocation } from '../../mesh/membership/locations.ts'

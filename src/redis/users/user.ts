@@ -17,7 +17,7 @@ export interface User {
   readonly payloadFlag: string
   /** A request is allowed if a single selector permits all of it. */
   readonly selectors: readonly Selector[]
-  /** A second user whose permissions a request must also satisfy: the one that a proxy node's credential is limited to. */
+  /** A second user whose permissions a request must also satisfy: the one that an edge node's credential is limited to. */
   readonly bound: User | null
   /** If true, permission checks can be skipped. */
   readonly isUnrestricted: boolean

@@ -60,7 +60,7 @@ export const controlVerbs = {
     fields: commitReport,
     reply: { fields: commitReport, bodyBytesMax: 0 },
   },
-  /** A management request (mesh/management/). Body and reply are JSON; an empty reply means the receiver is busy. */
+  /** A management request (src/node/management/). Body and reply are JSON; an empty reply means the receiver is busy. */
   manage: {
     number: 100,
     name: 'manage',

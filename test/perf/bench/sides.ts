@@ -190,7 +190,7 @@ export async function startRedis(
 }
 
 /**
- * Starts three sharded nodes in one process, connected by src/transport/in-process.ts and bundled like the production
+ * Starts three sharded nodes in one process, connected by test/support/in-process-wires.ts and bundled like the production
  * build.
  */
 export async function startShardedInProcess(): Promise<Side> {

@@ -1,5 +1,5 @@
 /*
- * Garbage over real sockets (table B-1): the node stays up, does not grow, and serves other clients correctly.
+ * Garbage over real sockets: the node stays up, does not grow, and serves other clients correctly.
  * INPUTS=... makes the test longer, SEED=... replays it.
  */
 import assert from 'node:assert/strict'

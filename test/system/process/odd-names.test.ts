@@ -1,5 +1,5 @@
 /*
- * Names that break programs (table B-10): __proto__, the empty name, all 256 bytes, a megabyte, invalid UTF-8, as
+ * Names that break programs: __proto__, the empty name, all 256 bytes, a megabyte, invalid UTF-8, as
  * keys, fields, members, values, channels and client names.
  *
  * Each name is returned byte for byte, whichever command stored it, with RESP2 and RESP3.

@@ -1,6 +1,6 @@
 /*
- * Cases that mostly wait, and therefore run in parallel: unauthenticated clients with incomplete requests (table
- * B-6), idle clients, a client that does not read its replies when the node wants to stop, and the tools that
+ * Cases that mostly wait, and therefore run in parallel: unauthenticated clients with incomplete requests,
+ * idle clients, a client that does not read its replies when the node wants to stop, and the tools that
  * measure.
  *
  * The waits are real. The limit of 30 s for an incomplete request is tested with a simulated clock in test/unit/resp; the

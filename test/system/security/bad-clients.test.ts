@@ -1,5 +1,5 @@
 /*
- * Tests clients that send valid requests but abuse flow control (tables B-5, B-7): floods before AUTH, and replies that
+ * Tests clients that send valid requests but abuse flow control: floods before AUTH, and replies that
  * are never read.
  *
  * Each attack must hit its limit, memory must stay within the bound that limit implies, and INFO must count the

@@ -1,5 +1,5 @@
 /*
- * Tests pathological patterns and keys (tables B-9, B-11): many stars against a 1 MB name, 1000 pattern subscriptions,
+ * Tests pathological patterns and keys: many stars against a 1 MB name, 1000 pattern subscriptions,
  * and keys that look like small integers.
  *
  * Work is bounded by input size, so each case must terminate and other clients must be served afterward. Nothing is

@@ -1,5 +1,5 @@
 /*
- * Malformed requests (tables B-1, B-2, B-4): garbage on a few long-lived connections, requests split at every byte,
+ * Malformed requests: garbage on a few long-lived connections, requests split at every byte,
  * and headers that announce bytes which never arrive, one at a time and from 200 connections at once. SEED=...
  * replays the garbage, INPUTS=... makes it longer.
  */

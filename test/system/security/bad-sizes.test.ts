@@ -1,5 +1,5 @@
 /*
- * Well-formed but far too large requests (table B-8): whole keyspaces, collections of 200,000 members, numbers at the
+ * Well-formed but far too large requests: whole keyspaces, collections of 200,000 members, numbers at the
  * limits of 64 bits.
  *
  * Large work is finished, and other clients are served after it; impossible work gets Redis' errors, compared with a

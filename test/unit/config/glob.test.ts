@@ -79,7 +79,7 @@ test('simple patterns agree with regular expressions', () => {
   }
 })
 
-test('patterns with 10,000 stars match quickly (B-9)', () => {
+test('patterns with 10,000 stars match quickly', () => {
   const stars = '*a'.repeat(10_000)
   assert.equal(matches(stars, 'a'.repeat(1 << 20)), true)
   assert.equal(matches(`${stars}b`, 'a'.repeat(1 << 20)), false)

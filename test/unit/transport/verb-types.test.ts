@@ -15,8 +15,9 @@ test("fields that do not match a verb's definition are rejected at compile time 
     from.reply(correlation, [true])
     // @ts-expect-error: a plain number does not say which reply is expected
     from.reply(1, [0])
+    from.send(verbs.monitorLines, [1])
     // @ts-expect-error: a field is missing
-    from.send(verbs.epoch, [1])
+    from.send(verbs.monitorLines, [])
     from.request(verbs.evict, fields, EMPTY_BODY, 1, (outcome) => {
       // @ts-expect-error: the reply has one field
       if (outcome.kind === 'reply') void outcome.fields[1]

@@ -1,5 +1,6 @@
 /**
- * Answers routing's questions about this node's copies and terms from the state of the shards.
+ * Answers routing's questions about this node's copies and terms from the state of the shards: whom it follows,
+ * and what it has received from that node.
  */
 
 import type { Shard } from '../../../raft/shard.ts'

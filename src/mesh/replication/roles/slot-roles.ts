@@ -23,7 +23,7 @@ export const NO_PRIMARY = 3
 const NO_PEERS: readonly string[] = []
 
 export interface MemberLiveness {
-  /** Alive, ready, and linked or at least not refused: the node may be primary, and its replies count. */
+  /** Alive, ready, and linked or at least not refused: the node is fit to be a primary. */
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean

@@ -1,7 +1,7 @@
 /**
  * Replaces copies that were outvoted in a scrub. A repair is an ordinary write by the primary with a new version, so it
- * is ordered with client writes, commits or rolls back with any uncommitted transaction before it, reaches the WAL, and
- * is hinted for absent owners. A copy never changes without a version change.
+ * is ordered with client writes, and goes through the log like them.
+ * A copy never changes without a version change.
  */
 
 import type { NodeState } from '../../../redis/session/node-state.ts'

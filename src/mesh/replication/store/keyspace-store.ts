@@ -2,7 +2,7 @@
  * The node's keyspace, as Raft sees it (src/raft/store.ts).
  *
  * An image is an effect without a base, so one decoder serves batches and syncs. Expired keys count like any other here: only
- * the primary decides when a key is gone, and it logs that.
+ * the primary decides when a key is removed, and it logs that.
  */
 
 import type { Range, SlotSet } from '../../../raft/slot-set.ts'

@@ -1,6 +1,6 @@
 /**
  * Implements both sides of the peer protocol that carries requests to the primary of their keys and returns the
- * replies. Each frame carries a hash of the slot placement and a write permit.
+ * replies. Each frame carries a write permit (fencing.ts).
  *
  * - `forward`: the primary accepts frames in sequence (frame-order.ts) and dispatches each request as a client
  *   connection would (forwarded-requests.ts). Replies may be sent before the commit (early-replies.ts).

@@ -1,6 +1,6 @@
 /*
  * Conformance cases for binary-safe keys, fields, members and values: empty, all 256 byte values, names that are
- * special in JavaScript, and 1 MB long (table B-10). Only commands are listed; redis-server provides the expected
+ * special in JavaScript, and 1 MB long. Only commands are listed; redis-server provides the expected
  * replies.
  */
 import { type Case, pairs, scan, scanPairs, unordered } from '../script.ts'

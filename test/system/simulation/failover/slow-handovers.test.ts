@@ -62,7 +62,7 @@ for (const [isOwner, stallMs] of [
   })
 }
 
-// With two copies each write needs the new owner. The seed decides whether a write reaches it before its recovery.
+// With two copies each write needs the new owner. The seed decides whether a write reaches it before its sync.
 test('a new owner does not wait for a primary that waits for its acknowledgement', () => {
   for (let seed = 1; seed <= 12; seed++) {
     const mesh = new DataMesh({
