@@ -18,7 +18,7 @@ import { mayRun, type User } from '../../redis/users/user.ts'
 import type { Clock, MeshClock } from '../../runtime/scheduling/clock.ts'
 import type { EffectLog } from '../../store/effects/effect-log.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import type { FrameOf, PeerChannel, PeerIdentity } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { Forwards } from '../routing/forwarding/forwards.ts'
 import { RequestWriter } from '../routing/forwarding/request-writer.ts'
@@ -81,11 +81,16 @@ export class MeshObservers implements OtherNodes {
   }
 
   get linkedEdgeIds(): string[] {
-    return this.counts.edgeIds
+    return [...this.counts.edgeIds]
   }
 
-  onLinkUp(peer: PeerIdentity): void {
-    this.counts.onLinkUp(peer)
+  onDataLinkUp(peerId: string): void {
+    this.counts.onDataLinkUp(peerId)
+    this.#deps.node.others = this
+  }
+
+  onEdgeLinkUp(peerId: string): void {
+    this.counts.onEdgeLinkUp(peerId)
     this.#deps.node.others = this
   }
 

@@ -11,7 +11,6 @@ import { type PlacementMode, parsePlacementMode } from '../../config/placement-m
 import type { MeshMembers } from '../../mesh/membership/members.ts'
 import { BOOTSTRAP_MODE, MODE } from '../../mesh/membership/members.ts'
 import type { PeerStatuses } from '../../mesh/membership/peer-status.ts'
-import type { MeshSettings } from '../../mesh/membership/settings.ts'
 import { weightOf } from '../../mesh/membership/settings.ts'
 import { isShardedEpoch } from '../../mesh/placement/epoch.ts'
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
@@ -35,7 +34,6 @@ export interface PlacementDeps {
   readonly peerStatuses: PeerStatuses
   readonly replication: MeshReplication
   readonly roles: SlotRoles
-  readonly settings: MeshSettings
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: { readonly isReady: boolean }
@@ -79,14 +77,13 @@ export class PlacementController {
    * synchronously.
    */
   request(mode: PlacementMode, done: (refusal: string | undefined) => void): void {
-    const { eventLog, management, node, readiness, roles, settings } = this.#deps
+    const { eventLog, management, node, readiness, roles } = this.#deps
     const applyMode = (): void => {
       const isChange = mode !== this.#deps.members.placementMode
       if (!this.setMode(mode)) return done(NOT_A_MEMBER)
       if (isChange) eventLog.report('warning', 'placement', SWITCH_WARNINGS[mode])
       done(undefined)
     }
-    if (settings.isEdge) return done(NOT_A_MEMBER)
     if (!readiness.isReady) return done('this node is not ready: see hypercache status')
     if (mode !== 'single-primary' || roles.isSinglePrimary) return applyMode()
     const members = node.mesh.nodes().filter(({ weight }) => weight > 0)
@@ -127,8 +124,8 @@ export class PlacementController {
   }
 
   onTick(nowMs: number): void {
-    const { replication, members, settings } = this.#deps
-    if (settings.isEdge || !members.isUp) return
+    const { replication, members } = this.#deps
+    if (!members.isUp) return
     this.#log()
     const isSharded = isShardedEpoch(members.epoch)
     const mode = members.placementMode
@@ -200,4 +197,13 @@ export class PlacementController {
     const { advice, text } = placementText(this.status)
     eventLog.report('notice', 'placement', `${text} ${advice}`.trimEnd())
   }
+}
+
+/** The variant for edge nodes, which only report the placement. */
+export class PlacementFollower extends PlacementController {
+  override request(_mode: PlacementMode, done: (refusal: string) => void): void {
+    done(NOT_A_MEMBER)
+  }
+
+  override onTick(): void {}
 }

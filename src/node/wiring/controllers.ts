@@ -10,7 +10,6 @@ import type { MissCount } from '../../redis/stats/miss-reasons.ts'
 import type { MeshCheck } from '../../transport/link-ports.ts'
 import { AutomaticForget } from '../control/automatic-forget.ts'
 import { OtherMeshes } from '../control/other-meshes.ts'
-import { PlacementController } from '../control/placement-controller.ts'
 import { RelayedLinks } from '../control/relayed-links.ts'
 import { SentinelClients } from '../control/sentinel-clients.ts'
 import { EdgeMeshCheck } from '../edge/edge-mesh-check.ts'
@@ -47,7 +46,7 @@ interface Built {
 
 export function createControllers(built: Built, mesh: LaterComponents) {
   const { base, cluster, dataPath, services } = built
-  const { clock, datagrams, handlers, node, pauses, pool, ports, selfId, settings, wake } = base
+  const { clock, datagrams, handlers, node, pauses, pool, ports, selfId, wake } = base
   const { edge, members, membership, peerStatuses, roles } = cluster
   const { replication } = dataPath
   const { eventLog } = services
@@ -63,7 +62,7 @@ export function createControllers(built: Built, mesh: LaterComponents) {
   const automaticForget = edge
     ? undefined
     : new AutomaticForget({ eventLog, management, members, node, readiness, replication })
-  const placementController = new PlacementController({
+  const placementController = new base.profile.Placement({
     eventLog,
     management,
     members,
@@ -73,7 +72,6 @@ export function createControllers(built: Built, mesh: LaterComponents) {
     readiness,
     replication,
     roles,
-    settings,
   })
   const failover = createFailover(built, disk)
   const automaticFailover = new AutomaticFailover({

@@ -95,7 +95,7 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
       catalogs.onDataLinkUp(peerId)
       scripts.onLinkUp(peerId)
-      observers.onLinkUp(link.peer)
+      observers.onDataLinkUp(peerId)
       routing.blockingRequests.onLinkUp(peerId, link.peer.generation)
     },
     onLinkDown: (peerId) => {
@@ -113,14 +113,14 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
   }
 }
 
-/** A data node's link handlers. Gossip and replication are never notified of edge node links. */
+/** A data node's link handlers. Gossip is never notified of edge node links. */
 function dataNodeEvents(deps: LinkDeps): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {
       if (link.peer.isEdge) return onEdgeLinkUp(deps, link)
       deps.catalogs.onDataLinkUp(peerId)
       deps.scripts.onLinkUp(peerId)
-      deps.observers.onLinkUp(link.peer)
+      deps.observers.onDataLinkUp(peerId)
       deps.datagrams.onLinkUp(link)
       // A peer that returns only through a relay did not stall: its direct path has failed.
       if (!link.isRelayed) deps.failureDetection.onLinkUp(link.peer)
@@ -159,7 +159,7 @@ function onEdgeLinkUp(deps: LinkDeps, link: Link): void {
   // Catalogs first: an edge node serves as soon as it has the member list.
   deps.catalogs.onEdgeLinkUp(link.peer.id)
   deps.scripts.onLinkUp(link.peer.id)
-  deps.observers.onLinkUp(link.peer)
+  deps.observers.onEdgeLinkUp(link.peer.id)
   deps.edgeLinks.onLinkUp(link)
 }
 

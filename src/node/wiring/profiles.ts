@@ -1,9 +1,10 @@
 /**
- * The parameters in which an edge node differs from a data node. Components get these values, and do not ask on which kind of
- * node they run. An edge node also has other implementations of a few components, which are in ../edge/.
+ * The parameters and classes in which an edge node differs from a data node. Components get these values, and do not ask on which
+ * kind of node they run. Those that an edge node lacks, or builds from other parts, are chosen in cluster.ts and controllers.ts.
  */
 import { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { CatalogFollower, OrderedCatalogSync } from '../../mesh/services/catalogs/ordered-catalog-sync.ts'
+import { PlacementController, PlacementFollower } from '../control/placement-controller.ts'
 import { EdgeReplication } from '../edge/edge-replication.ts'
 
 export interface NodeProfile {
@@ -22,6 +23,7 @@ export interface NodeProfile {
   /** The size at which a catalog is divided into several frames. */
   readonly catalogFrameBytes: number
   readonly OrderedSync: typeof OrderedCatalogSync
+  readonly Placement: typeof PlacementController
   readonly Replication: typeof MeshReplication
 }
 
@@ -34,6 +36,7 @@ export const DATA_NODE: NodeProfile = {
   comparesClocks: true,
   catalogFrameBytes: Number.POSITIVE_INFINITY,
   OrderedSync: OrderedCatalogSync,
+  Placement: PlacementController,
   Replication: MeshReplication,
 }
 
@@ -53,5 +56,6 @@ export const EDGE_NODE: NodeProfile = {
   // The whole script catalog may exceed the frame limit for edge nodes (edge-policy.ts).
   catalogFrameBytes: 2 ** 20,
   OrderedSync: CatalogFollower,
+  Placement: PlacementFollower,
   Replication: EdgeReplication,
 }

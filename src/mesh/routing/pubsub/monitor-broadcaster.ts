@@ -78,9 +78,9 @@ export class MonitorBroadcaster {
         link.send(verbs.monitorLines, [count], lines)
   }
 
-  #monitoringLinks(peerIds: readonly string[]): Link[] {
+  #monitoringLinks(peerIds: ReadonlySet<string>): Link[] {
     const { counts, mayMonitor, pool } = this.#deps
-    return peerIds
+    return [...peerIds]
       .filter((id) => counts.hasMonitors(id) && mayMonitor(id))
       .flatMap((id) => pool.upLink(id) ?? [])
   }

@@ -14,7 +14,7 @@ import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Kind } from '../../../redis/session/session.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
-import type { CallbackOf, PeerIdentity } from '../../../transport/link-ports.ts'
+import type { CallbackOf } from '../../../transport/link-ports.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
@@ -48,7 +48,6 @@ type SyncCallback = (peerMs: number | undefined) => void
 
 class LinkedNode {
   readonly id: string
-  readonly isEdge: boolean
   /** The counts that the peer has reported, by key. */
   readonly counts = new Map<string, number>()
   /** The patterns among them. */
@@ -71,9 +70,8 @@ class LinkedNode {
   /** Called once the peer has received all changes so far, or sending has failed. */
   waiting: SyncCallback[] = []
 
-  constructor(id: string, isEdge: boolean) {
+  constructor(id: string) {
     this.id = id
-    this.isEdge = isEdge
   }
 }
 
@@ -93,6 +91,9 @@ export class SubscriberCounts {
   bytes = 0
   refusedCount = 0
   listener: SubscriptionListener | undefined
+  /** The linked peers. */
+  readonly dataNodeIds = new Set<string>()
+  readonly edgeIds = new Set<string>()
   readonly #deps: SubscriberCountsDeps
   readonly #waits: BriefWaits
   readonly #linked = new Map<string, LinkedNode>()
@@ -125,17 +126,18 @@ export class SubscriberCounts {
     return [...this.#linked.keys()]
   }
 
-  get dataNodeIds(): string[] {
-    return this.linkedIds.filter((id) => !this.#linked.get(id)!.isEdge)
+  onDataLinkUp(peerId: string): void {
+    this.dataNodeIds.add(peerId)
+    this.#link(peerId)
   }
 
-  get edgeIds(): string[] {
-    return this.linkedIds.filter((id) => this.#linked.get(id)!.isEdge)
+  onEdgeLinkUp(peerId: string): void {
+    this.edgeIds.add(peerId)
+    this.#link(peerId)
   }
 
-  onLinkUp({ id, isEdge }: PeerIdentity): void {
-    this.onLinkDown(id)
-    const peer = new LinkedNode(id, isEdge)
+  #link(id: string): void {
+    const peer = new LinkedNode(id)
     this.#linked.set(id, peer)
     this.#resync(peer)
   }
@@ -145,6 +147,8 @@ export class SubscriberCounts {
     if (peer === undefined) return
     this.#linked.delete(peerId)
     this.#forgetCounts(peer)
+    this.dataNodeIds.delete(peerId)
+    this.edgeIds.delete(peerId)
     release(peer.waiting.splice(0), undefined)
   }
 
@@ -225,9 +229,9 @@ export class SubscriberCounts {
   #beginWait(): void {
     const held = this.#held
     this.#held = []
-    const dataNodes = [...this.#linked.values()].filter(({ isEdge }) => !isEdge)
+    const dataNodes = Array.from(this.dataNodeIds, (id) => this.#linked.get(id)!)
     const awaited = dataNodes.filter(({ hasFailed }) => !hasFailed)
-    const unconfirmed = new Set(dataNodes.map(({ id }) => id))
+    const unconfirmed = new Set(this.dataNodeIds)
     const ids = awaited.map(({ id }) => id)
     const onEnded = this.#waits.begin(ids, WAIT_MS + this.#deps.roundTripMs(), () => {
       for (const id of unconfirmed) this.listener?.onUnconfirmed(id)
@@ -306,7 +310,7 @@ export class SubscriberCounts {
     [isFullSync, requestsResync, isGateway]: VerbFields<'subscribers'>,
     body: Buffer,
   ): boolean {
-    const wantsEdges = peer.isEdge && isGateway === true
+    const wantsEdges = this.edgeIds.has(peer.id) && isGateway === true
     const isChanged = wantsEdges !== peer.wantsEdges
     peer.wantsEdges = wantsEdges
     if (requestsResync || isChanged) this.#resync(peer)
@@ -344,7 +348,7 @@ export class SubscriberCounts {
     if (KINDS[key[0]!] === 'pattern') peer.patterns[count === 0 ? 'delete' : 'add'](key.slice(1))
     if (key === MONITORS) monitors.remoteCount += count - before
     else channels.remote.add(KINDS[key[0]!]!, key.slice(1), count - before)
-    if (!peer.isEdge) return
+    if (!this.edgeIds.has(peer.id)) return
     setCount(this.#edgeTotals, key, (this.#edgeTotals.get(key) ?? 0) + count - before)
     for (const other of this.#linked.values()) if (other.wantsEdges && other !== peer) other.changed.add(key)
     this.#wake()

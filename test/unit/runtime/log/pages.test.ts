@@ -43,7 +43,7 @@ function lost(count: number, absent: number, lostShare: number): MemberView {
   const others = Array.from({ length: count - 1 }, (_, index): SeenNode => {
     return { id: `${index}`, name: `${index}`, generation: 1, state: index < absent ? 'away' : 'ready' }
   })
-  return { others, lostShare, missingCount: 1 } as unknown as MemberView
+  return { others, lostShare, missingCount: 1, selfCount: 1 } as unknown as MemberView
 }
 
 /** Returns the lines logged when memory is nearly full, full, and available again. */
