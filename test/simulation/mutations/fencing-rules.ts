@@ -12,7 +12,7 @@ export const FENCING_RULES = {
     const issue = fencing.issue.bind(fencing)
     fencing.issue = (...args) => ({ ...issue(...args), deadlineMs: Number.MAX_SAFE_INTEGER })
   },
-  'recovery-fences-permits'(node) {
+  'term-fences-permits'(node) {
     fencingOf(node).beforeServing = () => {}
   },
 } satisfies Record<string, (node: DataNode) => void>

@@ -178,7 +178,7 @@ test('a new term fences a delayed write, even if the monotonic clock of the prim
     return readAtQuorum(at(replica), key)
   }
   assert.equal(valueAfter(), '"new"')
-  assert.equal(valueAfter('recovery-fences-permits'), '"old"')
+  assert.equal(valueAfter('term-fences-permits'), '"old"')
 })
 
 test('after a link was reset, the same primary confirms the fence on the next link', () => {

@@ -38,7 +38,7 @@ import { ROOT, readText } from '../../../support/repository.ts'
 const QUOTING = /^(```\w+ not-run (?:log|reply) )([\w -]+)\n([\s\S]*?)^```$/gm
 const UNKNOWN_PEER = '10.0.0.4'
 
-/** A mesh in which `gone` of `count` nodes are unresponsive. */
+/** A mesh in which `absent` of `count` nodes are unresponsive. */
 function lost(count: number, absent: number, lostShare: number): MemberView {
   const others = Array.from({ length: count - 1 }, (_, index): SeenNode => {
     return { id: `${index}`, name: `${index}`, generation: 1, state: index < absent ? 'away' : 'ready' }
