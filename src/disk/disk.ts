@@ -135,7 +135,8 @@ export class Disk implements NodeDisk {
     this.manifest = new ManifestCopies(ports.directory)
     const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
-    this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, reclaimSpace })
+    const { after, monotonicMs, soon } = ports
+    this.log = new WriteAheadLog({ after, monotonicMs, soon, space, pause, sections, limits, reclaimSpace })
     memory.register('disk', () => this.log.backlogBytes)
     memory.scale(limits, 'backlogBytesMax', 1 / 4)
     this.sections.push(databasesSection(space))
@@ -414,7 +415,8 @@ export class Disk implements NodeDisk {
     const { changes } = space
     const { made } = this.#snapshotRequests
     saves.sinceMs = this.#ports.wallMs()
-    const deps = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
+    const { directory, soon, wallMs } = this.#ports
+    const deps = { directory, soon, wallMs, space, pause, sections: this.sections, limits, log, manifest }
     const snapshot: Snapshot = new Snapshot(deps, (failure) => {
       const isSaved = failure === undefined
       this.#snapshot = undefined

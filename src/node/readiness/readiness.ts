@@ -12,7 +12,6 @@
  * stale result.
  */
 
-import type { OtherMesh } from '../../redis/session/mesh-interface.ts'
 import type { Membership } from '../../../gossip/index.ts'
 import { meshIdText } from '../../../gossip/index.ts'
 import type { MemberSource } from '../../mesh/membership/member-source.ts'
@@ -33,6 +32,7 @@ import { majorityOf } from '../../raft/majority.ts'
 import type {
   LocalMeshView,
   NamedNode,
+  OtherMesh,
   ServiceHealth,
   ServiceProblem,
 } from '../../redis/session/mesh-interface.ts'
