@@ -11,16 +11,16 @@ import { MeshScripts } from '../../mesh/services/catalogs/scripts.ts'
 import { UsedSignatures } from '../../mesh/services/catalogs/used-signatures.ts'
 import { MeshUsers } from '../../mesh/services/catalogs/users.ts'
 import type { Base } from './base.ts'
-import type { Cluster } from './cluster.ts'
 import type { DataPath } from './data-path.ts'
+import type { Topology } from './topology.ts'
 
-export function createCatalogs(base: Base, cluster: Cluster, dataPath: DataPath, busy: MeshBusy) {
+export function createCatalogs(base: Base, topology: Topology, dataPath: DataPath, busy: MeshBusy) {
   const { clock, handlers, node, pool, ports, settings, wake } = base
   const { dispatch } = base.standalone
   const { sharesConfiguration } = base.profile
-  const { members, membership, memberSource, peerStatuses, roles } = cluster
-  const catalogs = createRegistry(base, cluster, dataPath)
-  const order = createOrder(base, cluster, dataPath, catalogs)
+  const { members, membership, memberSource, peerStatuses, roles } = topology
+  const catalogs = createRegistry(base, topology, dataPath)
+  const order = createOrder(base, topology, dataPath, catalogs)
   const directives = new MeshDirectives({
     catalogs,
     clock,
@@ -46,11 +46,11 @@ export function createCatalogs(base: Base, cluster: Cluster, dataPath: DataPath,
     sharesConfiguration,
   })
   const usedSignatures = new UsedSignatures(node.memory, ports.wallMs, { catalogs, handlers, pool, wake })
-  const scripts = createScripts(base, cluster, dataPath, catalogs, busy)
+  const scripts = createScripts(base, topology, dataPath, catalogs, busy)
   return { directives, scripts, usedSignatures, users, orderedChanges: order, registry: catalogs }
 }
 
-function createRegistry(base: Base, { membership, roles }: Cluster, dataPath: DataPath): MeshCatalogs {
+function createRegistry(base: Base, { membership, roles }: Topology, dataPath: DataPath): MeshCatalogs {
   const { clock, handlers, meshTime, node, pool, settings, wake } = base
   const { catalogFrameBytes, OrderedSync } = base.profile
   const { forwards, replication } = dataPath
@@ -73,7 +73,7 @@ function createRegistry(base: Base, { membership, roles }: Cluster, dataPath: Da
 
 function createOrder(
   base: Base,
-  { roles }: Cluster,
+  { roles }: Topology,
   dataPath: DataPath,
   catalogs: MeshCatalogs,
 ): OrderedChanges {
@@ -96,7 +96,7 @@ function createOrder(
 
 function createScripts(
   base: Base,
-  { members, roles }: Cluster,
+  { members, roles }: Topology,
   { forwardProtocol, replication }: DataPath,
   catalogs: MeshCatalogs,
   busy: MeshBusy,

@@ -24,10 +24,10 @@ import { Management } from '../management/management.ts'
 import { UdpProbes } from '../management/udp-probes.ts'
 import { MeshReadiness } from '../readiness/readiness.ts'
 import type { Base } from './base.ts'
-import type { Cluster } from './cluster.ts'
 import type { DataPath } from './data-path.ts'
 import type { EventLoop } from './event-loop.ts'
 import type { Services } from './services.ts'
+import type { Topology } from './topology.ts'
 
 /** Constructed later, so only callbacks may read them. */
 interface LaterComponents extends CacheStatusDeps {
@@ -39,15 +39,15 @@ interface LaterComponents extends CacheStatusDeps {
 /** The results of the earlier steps. */
 interface Built {
   readonly base: Base
-  readonly cluster: Cluster
+  readonly topology: Topology
   readonly dataPath: DataPath
   readonly services: Services
 }
 
 export function createControllers(built: Built, mesh: LaterComponents) {
-  const { base, cluster, dataPath, services } = built
+  const { base, topology, dataPath, services } = built
   const { clock, datagrams, handlers, node, pauses, pool, ports, selfId, wake } = base
-  const { edge, members, membership, peerStatuses, roles } = cluster
+  const { edge, members, membership, peerStatuses, roles } = topology
   const { replication } = dataPath
   const { eventLog } = services
   const { table } = base.standalone
@@ -102,10 +102,10 @@ export function createControllers(built: Built, mesh: LaterComponents) {
   }
 }
 
-function createDisk({ base, cluster, dataPath, services }: Built, disk: Disk): MeshDisk {
+function createDisk({ base, topology, dataPath, services }: Built, disk: Disk): MeshDisk {
   const { busAddress, clock, node, pool, ports, selfId, settings, wake } = base
   const { effects } = base.standalone
-  const { members, membership, peerStatuses, roles } = cluster
+  const { members, membership, peerStatuses, roles } = topology
   const { host, localCopies } = dataPath.replication
   const { catalogs, eventLog } = services
   const raftDisk = new RaftDisk(
@@ -136,7 +136,7 @@ function createDisk({ base, cluster, dataPath, services }: Built, disk: Disk): M
 
 function createOtherMeshes(built: Built, disk: MeshDisk | undefined, mesh: LaterComponents): OtherMeshes {
   const { clock, node, onMembers, pool, ports } = built.base
-  const { edge, membership, peerStatuses } = built.cluster
+  const { edge, membership, peerStatuses } = built.topology
   const { forwards, replication } = built.dataPath
   const { eventLog } = built.services
   return new OtherMeshes({
@@ -164,7 +164,7 @@ function createReadiness(
   mesh: LaterComponents,
 ): MeshReadiness {
   const { clock, node, pool, selfId, settings } = built.base
-  const { announcements, edge, members, membership, memberSource, peerStatuses, roles } = built.cluster
+  const { announcements, edge, members, membership, memberSource, peerStatuses, roles } = built.topology
   const { replication, routing } = built.dataPath
   const { eventLog } = built.services
   return new MeshReadiness({
@@ -195,7 +195,7 @@ function createManagement(
   mesh: LaterComponents,
 ): Management {
   const { clock, handlers, node, pool, ports, settings } = built.base
-  const { edge, members, membership, roles } = built.cluster
+  const { edge, members, membership, roles } = built.topology
   const { eviction, replication } = built.dataPath
   const { clockReports, edgeLinks, eventLog } = built.services
   const { otherMeshes, readiness, relayedLinks, udpProbes } = controllers
@@ -233,7 +233,7 @@ function createManagement(
 
 function createFailover(built: Built, disk: MeshDisk | undefined): Failover {
   const { clock, handlers, node, pauses, pool, selfId, wake } = built.base
-  const { isPeerAlive, members, membership, peerStatuses, roles } = built.cluster
+  const { isPeerAlive, members, membership, peerStatuses, roles } = built.topology
   const { replication } = built.dataPath
   const { eventLog } = built.services
   return new Failover({

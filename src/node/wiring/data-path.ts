@@ -6,28 +6,28 @@ import type { MeshReplication, ReplicationListeners } from '../../mesh/replicati
 import { MeshEviction } from '../../mesh/replication/writes/remote-eviction.ts'
 import { MeshRouting } from '../../mesh/routing/mesh-routing.ts'
 import type { Base } from './base.ts'
-import type { Cluster } from './cluster.ts'
+import type { Topology } from './topology.ts'
 
 export type DataPath = ReturnType<typeof createDataPath>
 
-export function createDataPath(base: Base, cluster: Cluster, listeners: ReplicationListeners) {
+export function createDataPath(base: Base, topology: Topology, listeners: ReplicationListeners) {
   const { clock, handlers, node, pool, wake } = base
-  const { announcements, isPeerAlive, roles } = cluster
+  const { announcements, isPeerAlive, roles } = topology
   const eviction = new MeshEviction(
     base.standalone.eviction,
     { announcements, clock, handlers, isPeerAlive, node, roles, wake, peers: pool },
     (): boolean => replication.localCopies.sharesEvictions,
   )
-  const replication = createReplication(base, cluster, listeners)
-  const routing = createRouting(base, cluster, replication, eviction)
+  const replication = createReplication(base, topology, listeners)
+  const routing = createRouting(base, topology, replication, eviction)
   const { forwardProtocol } = routing
   return { eviction, forwardProtocol, replication, routing, forwards: forwardProtocol.forwards }
 }
 
-function createReplication(base: Base, cluster: Cluster, listeners: ReplicationListeners): MeshReplication {
+function createReplication(base: Base, topology: Topology, listeners: ReplicationListeners): MeshReplication {
   const { busAddress, clock, handlers, node, pauses, pool, profile, selfId, tombstones, wake } = base
   const { effects, eviction, replay, space } = base.standalone
-  const { announcements, isPeerAlive, members, roles } = cluster
+  const { announcements, isPeerAlive, members, roles } = topology
   return new profile.Replication(
     {
       announcements,
@@ -56,7 +56,7 @@ function createReplication(base: Base, cluster: Cluster, listeners: ReplicationL
 
 function createRouting(
   base: Base,
-  { members, roles }: Cluster,
+  { members, roles }: Topology,
   replication: MeshReplication,
   eviction: MeshEviction,
 ): MeshRouting {

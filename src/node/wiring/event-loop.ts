@@ -260,19 +260,20 @@ export class EventLoop {
   }
 
   #scheduleTick(intervalMs: number): void {
-    const nowMs = this.#mesh.clock.monotonicMs()
-    const { isOn } = this.#mesh.node.state.idleMode
+    const { busy, clock, node, pauses, pool, replication } = this.#mesh
+    const nowMs = clock.monotonicMs()
+    const { isOn } = node.state.idleMode
     const isWatched = nowMs - this.#watchedMs < IDLE_INTERVAL_MS
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
-    this.#usesLongTick = isOn && !isWatched && !this.#mesh.replication.repairSchedule.isActive
+    this.#usesLongTick = isOn && !isWatched && !replication.repairSchedule.isActive
     const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
     this.#nextTickMs = tickMs
-    const earliestMs = this.#mesh.pauses.expectTick(tickMs)
-    this.#mesh.pool.context.tickDueMs = earliestMs
-    this.#mesh.pool.context.isIdle = isOn
-    this.#mesh.busy.expectTick(earliestMs)
+    const earliestMs = pauses.expectTick(tickMs)
+    pool.context.tickDueMs = earliestMs
+    pool.context.isIdle = isOn
+    busy.expectTick(earliestMs)
     // Ignore the timer of a tick that was rescheduled.
-    this.#mesh.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
+    clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
   }
 
   /**
@@ -280,30 +281,23 @@ export class EventLoop {
    * and no slot is changing owners. One tick per second is then enough (idle-mode.ts).
    */
   get #isQuiescent(): boolean {
-    const { decommission, peerStatuses } = this.#mesh.members
-    if (this.#mesh.eventLog.memberMessages.isWaiting || this.#hasPendingRequests) return false
+    const { clock, eventLog, members, readiness, replication } = this.#mesh
+    const { decommission, peerStatuses } = members
+    if (eventLog.memberMessages.isWaiting || this.#hasPendingRequests) return false
     for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
       const isResponsive =
-        isAlive &&
-        isLinkUp &&
-        this.#mesh.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
+        isAlive && isLinkUp && clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
       if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
     }
-    return (
-      decommission.state === 'staying' && this.#mesh.replication.isSettled && this.#mesh.readiness.isSteady
-    )
+    return decommission.state === 'staying' && replication.isSettled && readiness.isSteady
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
   get #hasPendingRequests(): boolean {
-    const { parking, blockingRequests } = this.#mesh.routing
-    return (
-      this.#mesh.routing.forwardProtocol.forwards.count +
-        parking.count +
-        blockingRequests.remote.count +
-        this.#mesh.replication.logWriter.waitingCount >
-      0
-    )
+    const { replication, routing } = this.#mesh
+    const { blockingRequests, forwardProtocol, parking } = routing
+    const requestCount = forwardProtocol.forwards.count + parking.count + blockingRequests.remote.count
+    return requestCount + replication.logWriter.waitingCount > 0
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */

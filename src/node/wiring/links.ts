@@ -1,6 +1,5 @@
 /**
- * Dispatches link up and down events to the components of a node. Data nodes and edge nodes have
- * separate handlers.
+ * Dispatches link up and down events to the components of a node. Data nodes and edge nodes have separate handlers.
  */
 
 import type { Membership } from '../../../gossip/index.ts'

@@ -4,7 +4,7 @@
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
  *   effects -> log entries -> links -> replicas -> acknowledgments -> client replies
  *
- * The components are constructed in five steps: base.ts, cluster.ts, data-path.ts, services.ts and controllers.ts. Each step receives
+ * The components are constructed in five steps: base.ts, topology.ts, data-path.ts, services.ts and controllers.ts. Each step receives
  * only the results of the earlier ones, so the compiler rejects a wrong order. Calls in the other direction go through callbacks,
  * which no constructor may invoke. event-loop.ts has the order in which the components then run.
  */
@@ -65,7 +65,6 @@ import type { MeshReadiness } from '../readiness/readiness.ts'
 import type { Node } from '../standalone/node.ts'
 import type { MeshNodePorts } from './base.ts'
 import { createBase } from './base.ts'
-import { createCluster } from './cluster.ts'
 import { createControllers } from './controllers.ts'
 import { createDataPath } from './data-path.ts'
 import { EventLoop } from './event-loop.ts'
@@ -74,6 +73,7 @@ import { registerDataMemoryConsumers, registerMeshMemoryConsumers } from './memo
 import type { NodeProfile } from './profiles.ts'
 import { ReplicationEvents } from './replication-events.ts'
 import { createServices } from './services.ts'
+import { createTopology } from './topology.ts'
 
 export class MeshNode {
   readonly node: Node
@@ -152,17 +152,17 @@ export class MeshNode {
     this.pool = base.pool
     this.profile = base.profile
     this.tombstones = base.tombstones
-    const cluster = createCluster(base, this)
-    this.announcements = cluster.announcements
-    this.edge = cluster.edge
-    this.members = cluster.members
-    this.memberSource = cluster.memberSource
-    this.roles = cluster.roles
-    const dataPath = createDataPath(base, cluster, this.#events.listeners())
+    const topology = createTopology(base, this)
+    this.announcements = topology.announcements
+    this.edge = topology.edge
+    this.members = topology.members
+    this.memberSource = topology.memberSource
+    this.roles = topology.roles
+    const dataPath = createDataPath(base, topology, this.#events.listeners())
     this.eviction = dataPath.eviction
     this.replication = dataPath.replication
     this.routing = dataPath.routing
-    const services = createServices(base, cluster, dataPath, this)
+    const services = createServices(base, topology, dataPath, this)
     this.busy = services.busy
     this.clockReports = services.clockReports
     this.edgeLinks = services.edgeLinks
@@ -179,7 +179,7 @@ export class MeshNode {
     this.scripts = services.catalogs.scripts
     this.usedSignatures = services.catalogs.usedSignatures
     this.users = services.catalogs.users
-    const controllers = createControllers({ base, cluster, dataPath, services }, this)
+    const controllers = createControllers({ base, topology, dataPath, services }, this)
     this.automaticFailover = controllers.automaticFailover
     this.automaticForget = controllers.automaticForget
     this.disk = controllers.disk

@@ -15,8 +15,8 @@ import { EdgeLinks } from '../edge/edge-links.ts'
 import type { MeshReadiness } from '../readiness/readiness.ts'
 import type { Base } from './base.ts'
 import { createCatalogs } from './catalogs.ts'
-import type { Cluster } from './cluster.ts'
 import type { DataPath } from './data-path.ts'
+import type { Topology } from './topology.ts'
 
 /** Constructed later, so only callbacks may read them. */
 interface LaterComponents {
@@ -26,17 +26,17 @@ interface LaterComponents {
 
 export type Services = ReturnType<typeof createServices>
 
-export function createServices(base: Base, cluster: Cluster, dataPath: DataPath, mesh: LaterComponents) {
+export function createServices(base: Base, topology: Topology, dataPath: DataPath, mesh: LaterComponents) {
   const { clock, handlers, meshTime, node, pool, ports, profile, selfId, wake } = base
-  const { announcements, edge, members, peerStatuses, roles } = cluster
+  const { announcements, edge, members, peerStatuses, roles } = topology
   const { forwardProtocol, replication, routing } = dataPath
   const { grantedLeases, logWriter } = replication
   const edgeLinks = new EdgeLinks({ clock, members, node, space: base.standalone.space })
-  const busy = createBusy(base, cluster, edgeLinks)
-  const failureDetection = createFailureDetection(base, cluster, dataPath, busy)
-  const observers = createObservers(base, cluster, dataPath)
-  const pubsub = createPubsub(base, cluster, dataPath, observers, mesh)
-  const catalogs = createCatalogs(base, cluster, dataPath, busy)
+  const busy = createBusy(base, topology, edgeLinks)
+  const failureDetection = createFailureDetection(base, topology, dataPath, busy)
+  const observers = createObservers(base, topology, dataPath)
+  const pubsub = createPubsub(base, topology, dataPath, observers, mesh)
+  const catalogs = createCatalogs(base, topology, dataPath, busy)
   const replicaWaits = new ReplicaWaits({
     clock,
     handlers,
@@ -66,7 +66,7 @@ export function createServices(base: Base, cluster: Cluster, dataPath: DataPath,
     wake,
   })
   const primaryAnnouncer = new PrimaryAnnouncer({ members, node, peerStatuses, roles, selfId })
-  const eventLog = createEventLog(base, cluster, dataPath, mesh)
+  const eventLog = createEventLog(base, topology, dataPath, mesh)
   const { comparesClocks } = profile
   const clockReports = new ClockReports({ announcements, clock, comparesClocks, eventLog, meshTime })
   return {
@@ -84,9 +84,9 @@ export function createServices(base: Base, cluster: Cluster, dataPath: DataPath,
   }
 }
 
-function createBusy(base: Base, cluster: Cluster, edgeLinks: EdgeLinks): MeshBusy {
+function createBusy(base: Base, topology: Topology, edgeLinks: EdgeLinks): MeshBusy {
   const { clock, datagrams, handlers, node, pausableClock, pauses, pool, ports, settings } = base
-  const { membership, memberSource, peerStatuses } = cluster
+  const { membership, memberSource, peerStatuses } = topology
   return new MeshBusy(
     {
       clock,
@@ -109,12 +109,12 @@ function createBusy(base: Base, cluster: Cluster, edgeLinks: EdgeLinks): MeshBus
 
 function createFailureDetection(
   base: Base,
-  cluster: Cluster,
+  topology: Topology,
   { replication, routing }: DataPath,
   busy: MeshBusy,
 ): FailureDetection {
   const { clock, datagrams, node, pool, settings } = base
-  const { membership, peerStatuses } = cluster
+  const { membership, peerStatuses } = topology
   return new FailureDetection({
     busy,
     clock,
@@ -129,7 +129,7 @@ function createFailureDetection(
   })
 }
 
-function createObservers(base: Base, { edge }: Cluster, dataPath: DataPath): MeshObservers {
+function createObservers(base: Base, { edge }: Topology, dataPath: DataPath): MeshObservers {
   const { clock, handlers, node, pool, ports, selfId, wake } = base
   const { dispatch, effects, space, table } = base.standalone
   const { forwardProtocol, forwards } = dataPath
@@ -155,13 +155,13 @@ function createObservers(base: Base, { edge }: Cluster, dataPath: DataPath): Mes
 
 function createPubsub(
   base: Base,
-  cluster: Cluster,
+  topology: Topology,
   dataPath: DataPath,
   { counts }: MeshObservers,
   mesh: LaterComponents,
 ): MeshPubsub {
   const { clock, handlers, node, pauses, pool, profile, settings, wake } = base
-  const { members, membership, peerStatuses, roles } = cluster
+  const { members, membership, peerStatuses, roles } = topology
   const { forwardProtocol, replication, routing } = dataPath
   const { grantedLeases, host, logWriter } = replication
   return new MeshPubsub({
@@ -189,12 +189,12 @@ function createPubsub(
 
 function createEventLog(
   base: Base,
-  cluster: Cluster,
+  topology: Topology,
   { replication }: DataPath,
   mesh: LaterComponents,
 ): MeshEventLog {
   const { clock, node, pauses, settings } = base
-  const { members, membership, memberSource, peerStatuses, roles } = cluster
+  const { members, membership, memberSource, peerStatuses, roles } = topology
   return new MeshEventLog({
     clock,
     members,

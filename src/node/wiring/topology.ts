@@ -34,9 +34,9 @@ interface LaterComponents {
   forgetMesh(): void
 }
 
-export type Cluster = ReturnType<typeof createCluster>
+export type Topology = ReturnType<typeof createTopology>
 
-export function createCluster(base: Base, mesh: LaterComponents) {
+export function createTopology(base: Base, mesh: LaterComponents) {
   const { busAddress, datagrams, handlers, meshTime, node, pool, ports, selfId, settings, wake } = base
   const members = new MeshMembers(
     { busAddress, datagrams, handlers, meshTime, node, pool, settings, wake },
