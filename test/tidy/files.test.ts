@@ -103,3 +103,11 @@ test('product code compares ranges with compareBytes, because buffer.compare rej
     [],
   )
 })
+
+test('the architecture page lists exactly the folders that are layers', () => {
+  const layers = readText('.dependency-cruiser.cjs').match(/const LAYERS = \[.*?\n\]/s)![0]
+  const folders = Array.from(layers.matchAll(/'([^']+)'/g), ([, folder]) => folder)
+  const rows = readText('docs/internals/architecture.md').matchAll(/^\| `([\w/-]+\/)` \|/gm)
+  const listed = Array.from(rows, ([, folder]) => folder)
+  assert.deepEqual(['src/', ...listed].toSorted(), folders.toSorted())
+})
