@@ -109,6 +109,6 @@ function noPrimary({ eventLog, roles, settings }: ProblemDeps, slot: number): Se
   const reason =
     primaryId === undefined
       ? 'no owner of the keys is ready'
-      : `${eventLog.names.of(primaryId)} is still recovering, or lacks a quorum`
+      : `${eventLog.names.of(primaryId)} has just been elected, or lacks a quorum`
   return { cause: 'quorum', text: `${settings.name} has no serving primary: ${reason}.`, advice: SEE_STATUS }
 }

@@ -353,9 +353,9 @@ export class MeshStatus implements MeshInterface {
     const { roles } = this.#mesh
     if (role === SERVING && roles.isQuorumLost(slot))
       return 'this node is the primary of the slot, but too few other owners respond for a quorum'
-    if (role === SERVING) return 'this node is the primary of the slot and has recovered it'
+    if (role === SERVING) return 'this node is the primary of the slot and serves it'
     if (role === PENDING)
-      return 'this node is the primary of the slot and is recovering it from the other owners: requests wait'
+      return 'this node is the primary of the slot, but has just been elected or is transferring its role: requests wait'
     if (primaryId === undefined)
       return 'no owner of the slot can be its primary: all are unreachable or not ready'
     return `requests are forwarded to ${this.#nameOf(primaryId)}, the primary of the slot`

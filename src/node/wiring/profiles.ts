@@ -1,6 +1,6 @@
 /**
  * The parameters and classes in which an edge node differs from a data node. Components get these values, and do not ask on which
- * kind of node they run. Those that an edge node lacks, or builds from other parts, are chosen in cluster.ts and controllers.ts.
+ * kind of node they run. Those that an edge node lacks, or builds from other parts, are chosen in topology.ts and controllers.ts.
  */
 import { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
 import { CatalogFollower, OrderedCatalogSync } from '../../mesh/services/catalogs/ordered-catalog-sync.ts'
