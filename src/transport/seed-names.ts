@@ -99,7 +99,7 @@ export class SeedNames {
   #addressesOf({ host, usesAllAddresses, port }: Seed): Address[] {
     const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
     if (found.length === 0) return [joinAddress(host, port)]
-    return (usesAllAddresses ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
+    return (usesAllAddresses ? found.toSorted() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
   }
 
   /** Resolves every name and calls `done` when all lookups have finished (synchronously only if there are no names). */

@@ -21,11 +21,6 @@ export function independentPartsOf<Item>(
     const [first, ...others] = new Set(keysOf(item).map(rootOf))
     for (const other of others) parents.set(other, first!)
   }
-  const parts = new Map<string, Item[]>()
-  for (const item of items) {
-    const root = rootOf(keysOf(item)[0]!)
-    if (!parts.has(root)) parts.set(root, [])
-    parts.get(root)!.push(item)
-  }
+  const parts = Map.groupBy(items, (item) => rootOf(keysOf(item)[0]!))
   return [...parts.values()]
 }

@@ -5,7 +5,7 @@
  * only if the output also shows no sign of an incomplete search.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ROOT } from '../support/repository.ts'
@@ -70,44 +70,40 @@ export function hasSpin(): boolean {
 export function search({ definitions, expected, limits, model }: Search): Result {
   const { cpuSeconds, depth, memoryMiB } = { ...LIMITS, ...limits }
   // Spin and the verifier write their files into the working directory.
-  const directory = mkdtempSync(path.join(tmpdir(), 'hypercache-model-'))
-  const options = { cwd: directory, encoding: 'utf8' } as const
+  using directory = mkdtempDisposableSync(path.join(tmpdir(), 'hypercache-model-'))
+  const options = { cwd: directory.path, encoding: 'utf8' } as const
   const spinArguments = definitions.map((definition) => `-D${definition}`)
   const file = `${model}.pml`
-  try {
-    cpSync(ROOT + MODELS_DIRECTORY, directory, { recursive: true })
-    const generator = spawnSync('spin', [...spinArguments, KEEP_VARIABLES, '-a', file], options)
-    // Spin exits with 0 after some errors.
-    if (generator.status !== 0 || /error/i.test(generator.stdout))
-      throw new Error(`Spin rejects ${file}:\n${generator.stdout}${generator.stderr}`)
+  cpSync(ROOT + MODELS_DIRECTORY, directory.path, { recursive: true })
+  const generator = spawnSync('spin', [...spinArguments, KEEP_VARIABLES, '-a', file], options)
+  // Spin exits with 0 after some errors.
+  if (generator.status !== 0 || /error/i.test(generator.stdout))
+    throw new Error(`Spin rejects ${file}:\n${generator.stdout}${generator.stderr}`)
 
-    const compilerFlags = [
-      '-w',
-      expected === 'holds' ? '-O1' : '-O0',
-      ...VERIFIER_DEFINITIONS,
-      `-DMEMLIM=${memoryMiB}`,
-    ]
-    execFileSync('gcc', [...compilerFlags, '-o', 'pan', 'pan.c'], options)
+  const compilerFlags = [
+    '-w',
+    expected === 'holds' ? '-O1' : '-O0',
+    ...VERIFIER_DEFINITIONS,
+    `-DMEMLIM=${memoryMiB}`,
+  ]
+  execFileSync('gcc', [...compilerFlags, '-o', 'pan', 'pan.c'], options)
 
-    const command = `ulimit -c 0 && ulimit -t ${cpuSeconds} && exec ./pan ${VERIFIER_FLAGS} -m${depth}`
-    const { signal, status, stdout } = spawnSync('sh', ['-c', command], options)
-    if (status !== 0) {
-      const details = `the verifier ended with ${signal ?? `exit code ${status}`}; its limit is ${cpuSeconds} s of CPU time`
-      return { outcome: 'unfinished', stateCount: undefined, details }
-    }
-    const result = resultOf(stdout)
-    const hasCounterexample = result.outcome === 'fails' || result.outcome === 'reached'
-    if (!hasCounterexample || result.outcome === expected) return result
-
-    const replay = spawnSync(
-      'spin',
-      [...spinArguments, '-T', '-k', `${path.basename(file)}.trail`, file],
-      options,
-    )
-    return { ...result, details: stepsOf(replay.stdout) }
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
+  const command = `ulimit -c 0 && ulimit -t ${cpuSeconds} && exec ./pan ${VERIFIER_FLAGS} -m${depth}`
+  const { signal, status, stdout } = spawnSync('sh', ['-c', command], options)
+  if (status !== 0) {
+    const details = `the verifier ended with ${signal ?? `exit code ${status}`}; its limit is ${cpuSeconds} s of CPU time`
+    return { outcome: 'unfinished', stateCount: undefined, details }
   }
+  const result = resultOf(stdout)
+  const hasCounterexample = result.outcome === 'fails' || result.outcome === 'reached'
+  if (!hasCounterexample || result.outcome === expected) return result
+
+  const replay = spawnSync(
+    'spin',
+    [...spinArguments, '-T', '-k', `${path.basename(file)}.trail`, file],
+    options,
+  )
+  return { ...result, details: stepsOf(replay.stdout) }
 }
 
 function resultOf(output: string): Result {

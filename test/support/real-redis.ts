@@ -53,9 +53,7 @@ function checkVersion(kind: ServerKind): boolean {
 
 /** Whether the server is installed in the right version. Prints a message if not; throws if it is required. */
 export function hasServer(kind: ServerKind): boolean {
-  const isAvailable = availability.get(kind) ?? checkVersion(kind)
-  availability.set(kind, isAvailable)
-  return isAvailable
+  return availability.getOrInsertComputed(kind, () => checkVersion(kind))
 }
 
 export function hasRealRedis(): boolean {

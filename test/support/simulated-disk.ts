@@ -82,7 +82,7 @@ export class SimulatedDisk {
   }
 
   get usedBytes(): number {
-    return [...this.#names.values()].reduce((sum, { cached }) => sum + cached.size, 0)
+    return this.#names.values().reduce((sum, { cached }) => sum + cached.size, 0)
   }
 
   /** The files as a process would currently read them, including unsynced data. */

@@ -436,7 +436,7 @@ export class MeshMembers {
   }
 
   get hasOthers(): boolean {
-    return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
+    return this.agreed.keys().some((id) => id !== this.#settings.id)
   }
 
   /** Includes nodes that are leaving, but not nodes that are awaiting admission. */

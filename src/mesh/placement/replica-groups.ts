@@ -31,8 +31,7 @@ export function chooseGroup(
   size: number,
   former?: string,
 ): string {
-  const groups = new Map<string, PlacementMember[]>()
-  for (const member of members) groups.set(member.group!, [...(groups.get(member.group!) ?? []), member])
+  const groups = Map.groupBy(members, ({ group }) => group!)
   const everybody = [joining, ...members, ...others]
   const hasRoomIn = (
     domainOf: (member: PlacementMember) => string,

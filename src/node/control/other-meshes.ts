@@ -87,7 +87,7 @@ export class OtherMeshes implements MeshCheck {
     if (this.#foreignNodes.size === 0) return undefined
     const ownMeshId = this.#deps.membership.identity.meshId
     const mustStop = ({ demand, meshId }: ForeignNode): boolean => demand === 'stop' && meshId < ownMeshId
-    return [...this.#foreignNodes.values()].some(mustStop) ? OTHER_MESH : undefined
+    return this.#foreignNodes.values().some(mustStop) ? OTHER_MESH : undefined
   }
 
   /** One of the other meshes, with the bus addresses of its known nodes. */
@@ -163,7 +163,7 @@ export class OtherMeshes implements MeshCheck {
       this.#deps.onMembers(false)
       return true
     }
-    const meshId = [...this.#foreignNodes.values()].find(isTarget)?.meshId
+    const meshId = this.#foreignNodes.values().find(isTarget)?.meshId
     if (meshId !== undefined) this.#meshToDissolve = { meshId, untilMs: clock.monotonicMs() + RETENTION_MS }
     return meshId !== undefined
   }

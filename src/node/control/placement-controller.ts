@@ -137,9 +137,7 @@ export class PlacementController {
   get #maySwitch(): boolean {
     const { members, peerStatuses, roles } = this.#deps
     if (roles.countWithRole(SERVING) < SLOT_COUNT) return false
-    return [...members.agreed.values()].every(
-      ({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id),
-    )
+    return members.agreed.values().every(({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id))
   }
 
   /** Clients may rely on single-primary mode as soon as it is reported, so the owners must have all slots by then. */

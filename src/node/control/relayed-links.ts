@@ -56,8 +56,7 @@ export class RelayedLinks {
   }
 
   #onRelayed(id: string, nowMs: number): void {
-    const relayedLink = this.#relayedLinks.get(id) ?? { sinceMs: nowMs, isReported: false }
-    this.#relayedLinks.set(id, relayedLink)
+    const relayedLink = this.#relayedLinks.getOrInsert(id, { sinceMs: nowMs, isReported: false })
     if (relayedLink.isReported || nowMs - relayedLink.sinceMs < REPORT_AFTER_MS) return
     relayedLink.isReported = true
     const { to, via } = this.#describe(id)

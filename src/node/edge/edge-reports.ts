@@ -146,9 +146,7 @@ export class EdgeReports extends EdgeListCollector {
   }
 
   #stateOf(link: Link): LinkState {
-    const state = this.#states.get(link) ?? { report: undefined, isInFlight: false, isLate: false }
-    this.#states.set(link, state)
-    return state
+    return this.#states.getOrInsert(link, { report: undefined, isInFlight: false, isLate: false })
   }
 }
 

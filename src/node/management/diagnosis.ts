@@ -228,7 +228,7 @@ function* udp({ examined }: Diagnostics): Iterable<Problem> {
  */
 function* clocks({ examined }: Diagnostics, { problems }: Overview): Iterable<Problem> {
   const reported = problems.find(({ check }) => check === 'clocks')?.text ?? ''
-  const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
+  const median = examined.toSorted((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
   for (const { clock, name } of examined) {
     if (reported.includes(`The clock of ${name} is `)) continue
     const skewMs = clock.offsetMs - median.clock.offsetMs

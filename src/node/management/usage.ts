@@ -24,7 +24,7 @@ function sumById<Item extends Record<Name, number>, Name extends string>(
 }
 
 function highest<Item>(items: readonly Item[], weightOf: (item: Item) => number): Item[] {
-  return [...items].sort((a, b) => weightOf(b) - weightOf(a)).slice(0, LISTED_MAX)
+  return items.toSorted((a, b) => weightOf(b) - weightOf(a)).slice(0, LISTED_MAX)
 }
 
 export function topOf(members: readonly Member[], replies: Replies<'top'>): Top {

@@ -75,7 +75,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
   }
 
   get heldBytes(): number {
-    return [...this.#open.values()].reduce((sum, { snapshot }) => sum + snapshot.heldBytes, 0)
+    return this.#open.values().reduce((sum, { snapshot }) => sum + snapshot.heldBytes, 0)
   }
 
   /** Opens a snapshot on a standalone node, which owns all slots. `pause.run` waits for any long script to end. */

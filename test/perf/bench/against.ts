@@ -75,7 +75,7 @@ export async function measureAgainst(
   const measure = async (isWanted: Task['isWanted']): Promise<void> => {
     for await (const finding of measureAll({ theirs, rounds, isWanted })) {
       if (!isWanted(finding.row)) continue
-      results.set(finding.row, [...(results.get(finding.row) ?? []), finding])
+      results.getOrInsert(finding.row, []).push(finding)
       console.error(`  ${finding.row}: ${ratioOf(finding).toFixed(3)}`)
     }
   }

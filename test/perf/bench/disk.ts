@@ -3,7 +3,7 @@
  * setting, standalone and with three copies. `--only snapshot` measures the impact on clients of a five-million-key
  * snapshot, and how fast that snapshot loads.
  */
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { mkdtempDisposableSync, mkdtempSync, readdirSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -32,12 +32,8 @@ const VALUE_BYTES = 100
 
 /** Passes `run` a function that returns persistence flags with a new data directory on each call. */
 async function withDisks(run: (flagsOf: () => string[]) => Promise<void>): Promise<void> {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-bench-'))
-  try {
-    await run(() => ['--dir', mkdtempSync(join(directory, 'server-')), '--appendonly', 'yes'])
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'hypercache-bench-'))
+  await run(() => ['--dir', mkdtempSync(join(directory.path, 'server-')), '--appendonly', 'yes'])
 }
 
 export function measureDisk(report: Report, rounds: number): Promise<void> {

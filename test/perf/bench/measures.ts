@@ -13,7 +13,7 @@ const VALUE_BYTES = 100
 const SETTLE_MS = 1500
 
 export const median = (numbers: readonly number[]): number => {
-  const sorted = [...numbers].sort((a, b) => a - b)
+  const sorted = numbers.toSorted((a, b) => a - b)
   const middle = Math.floor(sorted.length / 2)
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
@@ -124,5 +124,5 @@ export function geometricMean(ratios: readonly number[]): number {
 
 /** The item with the median rank. With an even count, the higher of the two in the middle. */
 export function medianBy<Item>(items: readonly Item[], rankOf: (item: Item) => number): Item {
-  return [...items].sort((a, b) => rankOf(a) - rankOf(b))[items.length >> 1]!
+  return items.toSorted((a, b) => rankOf(a) - rankOf(b))[items.length >> 1]!
 }

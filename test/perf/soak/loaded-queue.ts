@@ -106,7 +106,7 @@ export class LoadedQueue {
     for (const key of await client.keys(`${prefix}[0-9]*`)) statesById.set(key.split(':')[2]!, [])
     for (const state of [...LISTS, ...SORTED_SETS]) {
       const ids = await client.call(LISTS.includes(state) ? 'LRANGE' : 'ZRANGE', prefix + state, 0, -1)
-      for (const id of ids as string[]) statesById.set(id, [...(statesById.get(id) ?? []), state])
+      for (const id of ids as string[]) statesById.getOrInsert(id, []).push(state)
     }
     const jobs = [...statesById].map(async ([id, states]) => {
       const [data, reason] = await client.hmget(prefix + id, 'data', 'failedReason')

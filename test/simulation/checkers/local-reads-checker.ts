@@ -56,8 +56,7 @@ class Maxima {
   readonly #byKey = new Map<string, RunningMaximum>()
 
   of(key: string): RunningMaximum {
-    if (!this.#byKey.has(key)) this.#byKey.set(key, new RunningMaximum())
-    return this.#byKey.get(key)!
+    return this.#byKey.getOrInsertComputed(key, () => new RunningMaximum())
   }
 }
 
@@ -201,8 +200,7 @@ class Checker {
   }
 
   #observer(name: string): Observer {
-    if (!this.#observers.has(name)) this.#observers.set(name, new Observer())
-    return this.#observers.get(name)!
+    return this.#observers.getOrInsertComputed(name, () => new Observer())
   }
 
   #report(key: string, rule: string, ...operations: CheckedOperation[]): void {

@@ -26,7 +26,7 @@ export class ReplayOracle {
     log.beforeClose = () => {
       beforeClose()
       const record = recordName(++lastLsn)
-      this.#states.set(record, (this.#states.get(record) ?? new Set<string>()).add(stateOf(host)))
+      this.#states.getOrInsert(record, new Set()).add(stateOf(host))
     }
     const restore = host.restore.bind(host)
     host.restore = (stored) => {

@@ -21,11 +21,10 @@ const never = (): never => assert.fail('this client must not compute')
 
 /** A computation that the test completes manually. */
 function computation() {
-  let end: (value: unknown) => void
-  const result = new Promise((resolve) => (end = resolve))
+  const { promise: result, resolve: end } = Promise.withResolvers<unknown>()
   const self = {
     runs: 0,
-    end: end!,
+    end,
     begun: () => eventually('the computation has begun', () => self.runs > 0),
     run: () => {
       self.runs++

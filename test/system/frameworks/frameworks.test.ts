@@ -55,7 +55,7 @@ for (const size of [3, 5]) {
 }
 
 test('docs/clients/libraries.md lists these flows (UPDATE_DOCS=1 writes it)', {
-  skip: [...absences.values()].find(Boolean) ?? false,
+  skip: absences.values().find(Boolean) ?? false,
 }, () => {
   const rows = FRAMEWORKS.map(({ title }) => `| ${title} | ${flows.get(title)?.join('; ')} |\n`)
   const table = `| Framework | Tested workflows |\n|---|---|\n${rows.join('')}`

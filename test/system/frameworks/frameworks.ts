@@ -71,8 +71,7 @@ export class Program {
   }
 
   reported(label: string): string[] {
-    if (!this.#reported.has(label)) this.#reported.set(label, [])
-    return this.#reported.get(label)!
+    return this.#reported.getOrInsert(label, [])
   }
 
   /** Stops the producer from adding jobs. The worker keeps running. */

@@ -58,7 +58,7 @@ export class Outcomes {
         const cells = SETUPS.map(
           (setup) => this.#outcomes.get(`${library.dependency} ${flow} ${setup}`) ?? 'n/a',
         ).join(' | ')
-        groups.set(cells, [...(groups.get(cells) ?? []), flow])
+        groups.getOrInsert(cells, []).push(flow)
       }
       for (const [cells, flows] of groups) {
         rows.push(`| ${library.title} | ${versionOf(library)} | ${flows.join('; ')} | ${cells} |`)

@@ -4,7 +4,7 @@
  * Exit codes and messages are a public interface: 0 = stopped on request, 1 = failed to start, 2 = invalid arguments.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
@@ -180,12 +180,8 @@ test('CONFIG REWRITE keeps the file with its comments, and adds values that were
 })
 
 async function withFile(text: string, use: (file: string) => Promise<void>): Promise<void> {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-'))
-  try {
-    const file = join(directory, 'node.conf')
-    writeFileSync(file, text)
-    await use(file)
-  } finally {
-    rmSync(directory, { recursive: true })
-  }
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'hypercache-'))
+  const file = join(directory.path, 'node.conf')
+  writeFileSync(file, text)
+  await use(file)
 }

@@ -158,8 +158,7 @@ test('a receiver exception is reported, and the socket stays open', async (t) =>
       else finish()
     },
   })
-  let finish = () => {}
-  const finished = new Promise<void>((resolve) => (finish = resolve))
+  const { promise: finished, resolve: finish } = Promise.withResolvers<void>()
   const a = await open(t)
   a.udp.sendDatagram(b.address, Uint8Array.of(1))
   await finished
@@ -169,8 +168,7 @@ test('a receiver exception is reported, and the socket stays open', async (t) =>
 
 test('the start of each event loop turn is signaled before its datagrams are delivered', async (t) => {
   const order: string[] = []
-  let finish = () => {}
-  const finished = new Promise<void>((resolve) => (finish = resolve))
+  const { promise: finished, resolve: finish } = Promise.withResolvers<void>()
   const b = await open(t, {
     onTurn: () => order.push('turn'),
     onDatagram: () => {

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict'
 import {
   chmodSync,
-  mkdtempSync,
+  mkdtempDisposableSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -18,12 +17,8 @@ import { systemPorts } from '../../../src/process/system.ts'
 const { readFile, writeFile } = systemPorts(() => {})
 
 function within(run: (directory: string, path: string) => void): void {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-system-'))
-  try {
-    run(directory, join(directory, 'cache.conf'))
-  } finally {
-    rmSync(directory, { recursive: true })
-  }
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'hypercache-system-'))
+  run(directory.path, join(directory.path, 'cache.conf'))
 }
 
 test('a replaced file keeps its permissions and every byte', () =>

@@ -191,8 +191,7 @@ export class ScrubPass {
     const digestRequest = { database: name.database, key: name.key, version, term, chunk, names }
     for (const id of peerIds) {
       if (!sums.has(id)) continue
-      if (!requests.has(id)) requests.set(id, { body: new ByteWriter(), chunks: [] })
-      const request = requests.get(id)!
+      const request = requests.getOrInsertComputed(id, () => ({ body: new ByteWriter(), chunks: [] }))
       writeDigestRequest(digestRequest, request.body)
       request.chunks.push(chunkCheck)
     }

@@ -239,8 +239,7 @@ export class Fencing {
     for (const slot of probe.unconfirmed) {
       const primaryId = roles.primaryId(slot)
       if (primaryId === undefined) continue
-      if (!byPrimary.has(primaryId)) byPrimary.set(primaryId, [])
-      byPrimary.get(primaryId)!.push(slot)
+      byPrimary.getOrInsert(primaryId, []).push(slot)
     }
     return byPrimary
   }

@@ -21,8 +21,7 @@ export class ParkedFrames {
     clients.delete(INTERNAL_CLIENT)
     this.#clientsOf.set(session, clients)
     for (const client of clients) {
-      const frames = this.#byClient.get(client) ?? new Set()
-      this.#byClient.set(client, frames.add(session))
+      this.#byClient.getOrInsert(client, new Set()).add(session)
     }
   }
 

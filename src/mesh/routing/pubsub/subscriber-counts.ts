@@ -329,7 +329,7 @@ export class SubscriberCounts {
   #forgetCounts(peer: LinkedNode): void {
     for (const key of peer.counts.keys()) this.#set(peer, key, 0)
     peer.isPartial = false
-    this.#deps.node.channels.remote.isPartial = [...this.#linked.values()].some(({ isPartial }) => isPartial)
+    this.#deps.node.channels.remote.isPartial = this.#linked.values().some(({ isPartial }) => isPartial)
   }
 
   #set(peer: LinkedNode, key: string, count: number): void {

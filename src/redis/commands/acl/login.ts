@@ -66,8 +66,7 @@ export function checkLoginState(
     if (refusal !== undefined) return refusal
     const nowMs = ports.monotonicUs() / 1000
     // The deadline is per session, so later requests in a pipeline do not each wait again.
-    if (!heldSinceMs.has(session)) heldSinceMs.set(session, nowMs)
-    return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknownError(node)
+    return nowMs - heldSinceMs.getOrInsert(session, nowMs) < WAIT_MS || usersUnknownError(node)
   }
   // Replies cannot be deferred inside a transaction.
   if (!hasInvalidCredentials || authenticator === null || session.transaction !== null) return false

@@ -27,7 +27,7 @@ function intersect(call: Call, refs: number[], visit: MemberVisitor): void {
 function intersectUpTo(call: Call, refs: number[], limit: number, visit: MemberVisitor): void {
   const space = call.space
   if (refs.includes(0)) return
-  const bySize = refs.slice().sort((a, b) => countElements(space, a) - countElements(space, b))
+  const bySize = refs.toSorted((a, b) => countElements(space, a) - countElements(space, b))
   const others = bySize.slice(1)
   const smallest = bySize[0]!
   const mayStopEarly = limit < countElements(space, smallest)

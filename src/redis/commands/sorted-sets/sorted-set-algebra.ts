@@ -110,7 +110,7 @@ function subtract({ budget, space }: Call, query: Query): LargeSortedSet {
 
 /** Smallest first, as in Redis, because the order decides how sums are rounded. */
 function bySize(sources: readonly Source[]): Source[] {
-  return [...sources].sort((a, b) => a.length - b.length)
+  return sources.toSorted((a, b) => a.length - b.length)
 }
 
 /**

@@ -77,8 +77,7 @@ export class DependencyGraph {
   }
 
   #vertexOf(transaction: Transaction): Vertex {
-    if (!this.#vertices.has(transaction)) this.#vertices.set(transaction, { transaction, edges: [] })
-    return this.#vertices.get(transaction)!
+    return this.#vertices.getOrInsert(transaction, { transaction, edges: [] })
   }
 }
 

@@ -18,10 +18,8 @@ export interface KeyHistory {
 
 export function keyHistoriesOf(history: readonly Transaction[]): Map<string, KeyHistory> {
   const keys = new Map<string, KeyHistory>()
-  const historyOf = (key: string): KeyHistory => {
-    if (!keys.has(key)) keys.set(key, { key, appends: new Map(), reads: [], removals: [] })
-    return keys.get(key)!
-  }
+  const historyOf = (key: string): KeyHistory =>
+    keys.getOrInsertComputed(key, () => ({ key, appends: new Map(), reads: [], removals: [] }))
   const ofAllKeys: By<Write>[] = []
   for (const transaction of history) {
     for (const write of transaction.writes) {

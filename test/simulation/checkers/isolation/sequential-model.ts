@@ -48,8 +48,7 @@ export class SequentialModel {
   /** The stored list. A test changes it to seed an anomaly. */
   list(database: number, key: string): string[] {
     const lists = this.#databases[database]!
-    if (!lists.has(key)) lists.set(key, [])
-    return lists.get(key)!
+    return lists.getOrInsert(key, [])
   }
 
   read(database: number, key: string): Read {

@@ -62,8 +62,7 @@ function forkIn(history: KeyHistory, reads: Reads): Anomaly | undefined {
       const sides = { [`before ${element}`]: before, [`after ${element}`]: elements[at + 1] }
       for (const [side, neighbour] of Object.entries(sides)) {
         if (neighbour === undefined) continue
-        const first = neighbours.get(side) ?? { neighbour, reader }
-        neighbours.set(side, first)
+        const first = neighbours.getOrInsert(side, { neighbour, reader })
         if (first.neighbour === neighbour) continue
         const summary = `directly ${side} in ${history.key}, T1 saw ${first.neighbour} and T2 saw ${neighbour}`
         return anomalyOf('incompatible versions', summary, [first.reader, reader])

@@ -127,8 +127,7 @@ export class Requests {
   }
 
   read(key = this.#randomKey()): Request {
-    const reads = this.#reads.get(key) ?? readsOf(key)
-    this.#reads.set(key, reads)
+    const reads = this.#reads.getOrInsertComputed(key, () => readsOf(key))
     return reads[this.#rng.below(reads.length)]!
   }
 
