@@ -60,7 +60,7 @@ export class Harness {
     assert.deepEqual(errors, [])
     this.node = new Node(config, new Log({ sink: () => {}, nowMs: () => 0 }), stubPorts(), idOf('e'))
     const connection = { ...createInternalSession().connection, localAddress: '[fe80::1]:6379' }
-    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), connection, 0)
+    this.session = new Session(7, new ReplyWriter(new SlabPool(1)), connection, 0)
     this.session.isAuthenticated = true
     if (mesh !== undefined) this.node.state.mesh = mesh
   }
@@ -71,7 +71,7 @@ export class Harness {
     this.node.executor.endTurn()
     const writer = this.session.writer
     const bytes = Buffer.from(writer.detach())
-    writer.reset(false)
+    writer.reset(true)
     const parser = new ReplyParser()
     parser.feed(bytes)
     const reply = parser.next()

@@ -40,7 +40,7 @@ export class NodeHarness {
     this.node = new Node(config, log, this.#ports(), 'a'.repeat(40))
     this.session = new Session(
       7,
-      new ReplyWriter(new SlabPool(0)),
+      new ReplyWriter(new SlabPool(1)),
       createInternalSession().connection,
       this.wallMs,
     )
@@ -58,7 +58,7 @@ export class NodeHarness {
     this.node.executor.endTurn()
     const writer = this.session.writer
     const text = writer.bytes.toString('latin1', 0, writer.length)
-    writer.reset(false)
+    writer.reset(true)
     return text
   }
 

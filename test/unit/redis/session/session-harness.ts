@@ -109,7 +109,7 @@ export class Client {
   constructor(harness: SessionHarness, id: number) {
     this.#harness = harness
     this.connection = new FakeConnection(id)
-    this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.connection, harness.nowMs)
+    this.session = new Session(id, new ReplyWriter(new SlabPool(1)), this.connection, harness.nowMs)
   }
 
   /** Sends a request, given as a space-separated line or as separate arguments. Returns the client's unread output. */
@@ -129,7 +129,7 @@ export class Client {
   /** Returns the output since the last call, with each CRLF replaced by a space. */
   read(): string {
     const text = this.session.writer.detach().toString('latin1').trimEnd().replaceAll('\r\n', ' ')
-    this.session.writer.reset(false)
+    this.session.writer.reset(true)
     return text
   }
 }
