@@ -51,6 +51,8 @@ export async function bundleSources(entries: string[], directory: string, slotCo
     logLevel: 'warning',
     plugins: [sourceUrls],
     define: {
+      // Removes a `require` that would add a second, unused Lua engine to every bundle.
+      BUILD_COMMONJS: 'undefined',
       BUILD_SLOT_COUNT: String(slotCount),
       BUILD_SEGMENT_BYTES: String(slotCount <= TINY_SLOTS ? TINY_SEGMENT_BYTES : undefined),
     },

@@ -38,6 +38,16 @@ const REPORTER = '--test-reporter=spec'
  */
 const BUNDLE_FLAGS =
   '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=64'.split(' ')
+/**
+ * The processes of `npm test` are short, and create thousands of nodes. By default, V8 would run a full collection for
+ * almost every arena segment, and optimize code whose test is about to end.
+ */
+const QUICK_FLAGS = [
+  '--external-memory-accounted-in-global-limit',
+  '--initial-old-space-size=256',
+  '--invocation-count-for-turbofan=40000',
+  '--invocation-count-for-osr=5000',
+]
 
 export function basePathOf(directory: string, name: string): string {
   return `dist/tests/${directory}/${name.replace(/^test\/|\/$|\.test\.ts$/g, '').replace(/\W/g, '-')}`
@@ -63,7 +73,8 @@ function fileJob(name: string, files: readonly string[]): Job {
     hasOwnNetwork: hasOwnNetwork === true,
   } as const
   if (runsFromSource) return { ...job, command: [...NODE_WITH_TSX, REPORTER, name] }
-  const command = [process.execPath, ...BUNDLE_FLAGS, REPORTER, `${job.basePath}.mjs`]
+  const flags = tier === 'quick' ? [...BUNDLE_FLAGS, ...QUICK_FLAGS] : BUNDLE_FLAGS
+  const command = [process.execPath, ...flags, REPORTER, `${job.basePath}.mjs`]
   return { ...job, command, slotCount: sized(slotCount ?? ALL_SLOTS, ALL_SLOTS) }
 }
 

@@ -16,7 +16,7 @@ import type { TierName } from './table.ts'
 
 export interface Settings {
   readonly tier: TierName
-  /** Most simulation work is per hash slot, even for empty slots. The default is all 16,384. */
+  /** Some simulation work is per hash slot, even for empty slots. The default is all 16,384. */
   readonly slotCount?: number
   readonly runsFromSource?: true
   /** The default is `foreground`. */
