@@ -1,7 +1,7 @@
 /*
  * Runs a test once per seed and reports the seed that failed.
  *
- * To reproduce a failure, `SEED=5 npm test -- FILE` runs every test in the file with only that seed.
+ * To reproduce a failure, put `SEED=5` before the command that the runner prints. Every test then runs only that seed.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

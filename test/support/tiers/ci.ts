@@ -18,6 +18,7 @@ export const GATE: Readonly<Record<string, RegExp>> = {
   'npm test': /^quick$/,
   'the checks': /^check$/,
   'new seeds': /^seeds:/,
+  'lost and resurrected writes': /^test\/system\/simulation\/\w+\/(?:data|deleted-keys|blocking-pops)\./,
   'conformance on one node': /^test\/system\/conformance\/(?!(?:mesh|single-primary)\.)/,
   'conformance through a replica': /^test\/system\/conformance\/single-primary\./,
   "the README's steps": /^test\/system\/namespaces\/readme\./,

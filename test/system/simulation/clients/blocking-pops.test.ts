@@ -2,12 +2,14 @@
  * A link between two running nodes fails while clients of one are blocked at the other. No element may be lost or delivered twice
  * without the client being told that the outcome is unknown.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { PermanentFaults } from '../../faults/permanent-faults.ts'
-import { connect, createClientFixture } from '../../fixtures/client-fixture.ts'
-import { keyAt, runUntil, runUntilStable, withoutRelays } from '../../harness/data-helpers.ts'
-import { EdgeNodes } from '../../harness/edge-nodes.ts'
+import { PermanentFaults } from '../../../simulation/faults/permanent-faults.ts'
+import { connect, createClientFixture } from '../../../simulation/fixtures/client-fixture.ts'
+import { keyAt, runUntil, runUntilStable, withoutRelays } from '../../../simulation/harness/data-helpers.ts'
+import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */
 function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {

@@ -3,12 +3,14 @@
  * histories must be linearizable. After the faults, the mesh must stabilize, serve all keys and converge within a time
  * limit. SEED=... replays a failed run; `npm run sim -- data --from ...` prints the whole history.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runData } from '../../../simulation/workloads/data.ts'
 import { firstSeeds, seeded } from '../../../support/seeded.ts'
 import { sized } from '../../../support/thorough.ts'
-import { formatFailure } from '../../runner/data-report.ts'
-import { runData } from '../../workloads/data.ts'
 
 const SEEDS_FIXED = firstSeeds(sized(5, 200))
 

@@ -2,6 +2,8 @@
  * Tests key resurrection on full nodes: a node is away while keys are deleted or expire, the others purge the
  * tombstones, and the node then returns with the old values.
  */
+// runner: slots 1024
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../../../src/store/index/hash-slot.ts'
@@ -14,9 +16,9 @@ import {
   SHARDED,
   send,
   threeNodes,
-} from '../../harness/data-helpers.ts'
-import { DataMesh } from '../../harness/data-mesh.ts'
-import { LONG_EVICT_TIMEOUT, SHORT_RETENTION } from '../../workloads/forgetting.ts'
+} from '../../../simulation/harness/data-helpers.ts'
+import { DataMesh } from '../../../simulation/harness/data-mesh.ts'
+import { LONG_EVICT_TIMEOUT, SHORT_RETENTION } from '../../../simulation/workloads/forgetting.ts'
 
 function setOld(mesh: DataMesh, ...keys: readonly string[]): void {
   for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} 100`), 'OK')
