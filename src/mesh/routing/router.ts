@@ -27,12 +27,20 @@ import type { WaitCheck } from '../../redis/session/waiters.ts'
 import { assertionFailed } from '../../runtime/assertion.ts'
 import type { ReplicaView } from '../replication/reads/replica-view.ts'
 import { ELSEWHERE, NO_PRIMARY, PENDING, SERVING } from '../replication/roles/slot-roles.ts'
+import { EncodingWaits } from './admission/encoding-waits.ts'
+import { LeaseReads, type LeaseReadsDeps } from './admission/lease-reads.ts'
+import {
+  countedRefusal,
+  findCrossSlotPattern,
+  isOneSlot,
+  isSinglePrimary,
+  needsOneSlot,
+} from './admission/slot-rule.ts'
+import { populateItem, TurnBarriers } from './admission/turn-barriers.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
-import { EncodingWaits } from './forwarding/encoding-waits.ts'
 import type { Fencing } from './forwarding/fencing.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
-import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
 import type { Parking } from './forwarding/parking.ts'
 import {
   awaitPrimaryOrRefuse,
@@ -57,14 +65,6 @@ import {
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
-import {
-  countedRefusal,
-  findCrossSlotPattern,
-  isOneSlot,
-  isSinglePrimary,
-  needsOneSlot,
-} from './forwarding/slot-rule.ts'
-import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
 import type { ReplyCache } from './reply-cache/reply-cache.ts'

@@ -19,19 +19,19 @@ import { isFlushMode } from '../../redis/commands/keys/databases.ts'
 import { ReplyPlaceholder } from '../../redis/session/reply-placeholder.ts'
 import { acceptsStaleReads, refuse, type Session } from '../../redis/session/session.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
-import { clientFlagsOf } from './forwarding/forward-codec.ts'
-import type { ForwardItem } from './forwarding/forward-frame.ts'
-import { tryAwaitPrimary } from './forwarding/parking.ts'
-import { errorReply, NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
-import { RequestKeys } from './forwarding/request-keys.ts'
-import { refuseOrSignal } from './forwarding/signals.ts'
 import {
   isReadOnlyRequest,
   isSinglePrimary,
   needsOneSlot,
   readsRelatedKeys,
   referencesOtherSlots,
-} from './forwarding/slot-rule.ts'
+} from './admission/slot-rule.ts'
+import { clientFlagsOf } from './forwarding/forward-codec.ts'
+import type { ForwardItem } from './forwarding/forward-frame.ts'
+import { tryAwaitPrimary } from './forwarding/parking.ts'
+import { errorReply, NOT_PRIMARY, NOT_SERVED, STALE, SWAP_REFUSED } from './forwarding/refusals.ts'
+import { RequestKeys } from './forwarding/request-keys.ts'
+import { refuseOrSignal } from './forwarding/signals.ts'
 import { parseRequest, type SubRequestDeps } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes } from './scatter/all-nodes.ts'

@@ -15,10 +15,10 @@ import { acceptsStaleReads, type Session } from '../../redis/session/session.ts'
 import type { ReplicaView } from '../replication/reads/replica-view.ts'
 import type { SlotRoles } from '../replication/roles/slot-roles.ts'
 import { SERVING } from '../replication/roles/slot-roles.ts'
+import { countedRefusal, findCrossSlotPattern, isSinglePrimary, slotOfScan } from './admission/slot-rule.ts'
 import { quoted, SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
-import { countedRefusal, findCrossSlotPattern, isSinglePrimary, slotOfScan } from './forwarding/slot-rule.ts'
 
 export interface ScriptRoutingDeps {
   readonly call: Call

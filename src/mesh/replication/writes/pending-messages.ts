@@ -25,7 +25,7 @@ import type { SlotRoles } from '../roles/slot-roles.ts'
 import { mayWrite, type ShardRole } from '../roles/slot-roles.ts'
 import { messagesOf } from '../store/batch-layout.ts'
 import { spanOf } from '../store/payload-span.ts'
-import type { MessagePosition } from './message-codec.ts'
+import type { MessagePosition } from './pubsub-codec.ts'
 
 export interface PendingMessagesDeps {
   readonly roles: SlotRoles

@@ -10,7 +10,7 @@ import { EMPTY_BODY, type FrameOf, type PeerIdentity } from '../../../transport/
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import type { MessageFrame } from '../../replication/writes/message-codec.ts'
+import type { MessageFrame } from '../../replication/writes/pubsub-codec.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
 export type ProcessId = Pick<PeerIdentity, 'generation' | 'id'>

@@ -5,7 +5,7 @@
  * It also has the messages that nobody seemed to want, because a client may have subscribed at a node that could not report that.
  */
 import { MESSAGE_BACKLOG_MS } from '../../../runtime/scheduling/timings.ts'
-import { type MessageFrame, memoryBytesOf } from '../../replication/writes/message-codec.ts'
+import { type MessageFrame, memoryBytesOf } from '../../replication/writes/pubsub-codec.ts'
 
 export interface BacklogFrame extends MessageFrame {
   readonly createdMs: number

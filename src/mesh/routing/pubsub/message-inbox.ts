@@ -8,11 +8,7 @@ import type { Subscriptions } from '../../../redis/session/session.ts'
 import type { OperatorLog } from '../../../runtime/log/operator-log.ts'
 import { type GapCause, subscribersDisconnected } from '../../../runtime/log/pubsub-messages.ts'
 import { setBounded } from '../../../runtime/scheduling/bounded-map.ts'
-import {
-  type FramePosition,
-  type MessageFrame,
-  readMessages,
-} from '../../replication/writes/message-codec.ts'
+import { type FramePosition, type MessageFrame, readMessages } from '../../replication/writes/pubsub-codec.ts'
 import { BroadcasterWatcher, type BroadcasterWatcherDeps } from './broadcaster-watcher.ts'
 import { InboundStreams, type InboundStreamsDeps } from './inbound-streams.ts'
 import { TermOrder } from './term-order.ts'

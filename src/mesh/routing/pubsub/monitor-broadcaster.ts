@@ -10,7 +10,7 @@ import type { Link } from '../../../transport/link.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import { FRAME_BYTES } from '../../replication/writes/message-codec.ts'
+import { FRAME_BYTES } from '../../replication/writes/pubsub-codec.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'
 
 export interface MonitorBroadcasterDeps {

@@ -9,7 +9,7 @@ import { MESSAGE_GAP_MS } from '../../../runtime/scheduling/timings.ts'
 import { EMPTY_BODY } from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
-import type { FramePosition, MessageFrame } from '../../replication/writes/message-codec.ts'
+import type { FramePosition, MessageFrame } from '../../replication/writes/pubsub-codec.ts'
 import { DeliveryWindow } from './delivery-window.ts'
 import type { MessageBacklog } from './message-backlog.ts'
 

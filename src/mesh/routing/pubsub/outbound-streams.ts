@@ -20,7 +20,7 @@ import {
   type Message,
   type MessageFrame,
   readMessages,
-} from '../../replication/writes/message-codec.ts'
+} from '../../replication/writes/pubsub-codec.ts'
 import { MessageBacklog } from './message-backlog.ts'
 import { type FlowControl, OutboundStream, type StreamSource } from './outbound-stream.ts'
 import type { SubscriberCounts } from './subscriber-counts.ts'

@@ -42,7 +42,7 @@ import {
   readMessages,
   writeEvent,
   writeMessage,
-} from '../../replication/writes/message-codec.ts'
+} from '../../replication/writes/pubsub-codec.ts'
 import { DOWN } from '../forwarding/refusals.ts'
 import { BroadcasterRegistration } from './broadcaster-registration.ts'
 import { BroadcasterWitnesses, type BroadcasterWitnessesDeps } from './broadcaster-witnesses.ts'

@@ -9,10 +9,10 @@ import { MAY_REPLICATE, PUBSUB } from '../../../redis/commands/command.ts'
 import type { RoutedCommand } from '../../../redis/session/request-router.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { ELSEWHERE, NO_PRIMARY, type SlotRoles } from '../../replication/roles/slot-roles.ts'
+import { isOneSlot, isSinglePrimary } from '../admission/slot-rule.ts'
 import { crossSlot, NOT_SERVED } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
-import { isOneSlot, isSinglePrimary } from '../forwarding/slot-rule.ts'
 
 /** PUBLISH or SPUBLISH. */
 export function isPublishCommand({ flags }: RoutedCommand): boolean {

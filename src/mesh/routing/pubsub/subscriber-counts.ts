@@ -18,7 +18,7 @@ import type { CallbackOf } from '../../../transport/link-ports.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { type VerbFields, verbs } from '../../../transport/verbs.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
-import { FRAME_BYTES, type Message } from '../../replication/writes/message-codec.ts'
+import { FRAME_BYTES, type Message } from '../../replication/writes/pubsub-codec.ts'
 import { BriefWaits } from './brief-waits.ts'
 
 export interface SubscriberCountsDeps {

@@ -4,7 +4,7 @@
  * Every frame has the term of slot 0's shard, as its broadcaster knew it. The first frames of a new term are held until all frames of
  * lower terms have arrived, which broadcaster-watcher.ts finds out. In steady state nothing is held.
  */
-import { type MessageFrame, memoryBytesOf } from '../../replication/writes/message-codec.ts'
+import { type MessageFrame, memoryBytesOf } from '../../replication/writes/pubsub-codec.ts'
 
 interface HeldFrame extends MessageFrame {
   readonly broadcasterId: string

@@ -79,7 +79,7 @@ test('a SWAPDB that timed out moves no write that was acknowledged later', () =>
   assertNoViolation({ features: ['swap'] })
 })
 
-// A regression test for routing/forwarding/turn-barriers.ts.
+// A regression test for src/mesh/routing/admission/turn-barriers.ts.
 test('at level ONE, no refused script is applied, and none runs twice', () => {
   const swarm: Partial<Swarm> = {
     features: ['scripts', 'write-one'],

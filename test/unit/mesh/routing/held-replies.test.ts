@@ -3,7 +3,7 @@ import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../../../resp/index.ts'
 import { ReplyQueue } from '../../../../resp/reply-queue.ts'
 import { waitOf } from '../../../../src/mesh/replication/writes/reply-barrier.ts'
-import { HeldReplies } from '../../../../src/mesh/routing/forwarding/turn-barriers.ts'
+import { HeldReplies } from '../../../../src/mesh/routing/admission/turn-barriers.ts'
 import type { SessionConnection } from '../../../../src/redis/session/session.ts'
 
 test('a script whose writes have committed keeps its reply when the votes on its reads arrive too late', () => {

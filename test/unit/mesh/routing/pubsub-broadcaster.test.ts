@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../../resp/index.ts'
-import { FRAME_BYTES, readMessages } from '../../../../src/mesh/replication/writes/message-codec.ts'
+import { FRAME_BYTES, readMessages } from '../../../../src/mesh/replication/writes/pubsub-codec.ts'
 import { HarnessNode } from './harness-node.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 

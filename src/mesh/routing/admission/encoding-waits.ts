@@ -8,8 +8,8 @@ import type { Call } from '../../../redis/commands/call.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { SliceEncoders } from '../../../store/slices/slice-encoders.ts'
-import type { Parking } from './parking.ts'
-import { RequestKeys } from './request-keys.ts'
+import type { Parking } from '../forwarding/parking.ts'
+import { RequestKeys } from '../forwarding/request-keys.ts'
 
 interface Deps {
   readonly call: Call

@@ -16,7 +16,7 @@ import type { Eviction } from '../../../store/eviction/eviction.ts'
 import { firstFieldExpiry } from '../../../store/hashes/field-expiry.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import { ELSEWHERE } from '../../replication/roles/slot-roles.ts'
-import { clientFlagsOf, clientOf } from './forward-codec.ts'
+import { clientFlagsOf, clientOf } from '../forwarding/forward-codec.ts'
 import type { TurnBarriersDeps } from './turn-barriers.ts'
 
 /** Unless LRU eviction depends on it, the access time behind OBJECT IDLETIME may lag by up to 2^IDLE_SHIFT seconds. */

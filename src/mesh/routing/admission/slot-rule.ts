@@ -9,7 +9,7 @@ import { READONLY } from '../../../redis/commands/command.ts'
 import type { CommandSpec } from '../../../redis/commands/command-spec.ts'
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
-import type { RequestKeys } from './request-keys.ts'
+import type { RequestKeys } from '../forwarding/request-keys.ts'
 
 /** Length of the pattern prefix that is examined to determine its slot. */
 const LITERAL_BYTES_MAX = 4096

@@ -27,13 +27,13 @@ import {
   isWriteWait,
   waitOf,
 } from '../../replication/writes/reply-barrier.ts'
-import { clientFlagsOf } from './forward-codec.ts'
-import { type ForwardItem, newItem } from './forward-frame.ts'
-import { Forwarded, writeErrorOf } from './forwarded-requests.ts'
-import type { Forwards } from './forwards.ts'
-import { STALE } from './refusals.ts'
-import { RequestKeys } from './request-keys.ts'
-import type { RouterSettings } from './router-settings.ts'
+import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { type ForwardItem, newItem } from '../forwarding/forward-frame.ts'
+import { Forwarded, writeErrorOf } from '../forwarding/forwarded-requests.ts'
+import type { Forwards } from '../forwarding/forwards.ts'
+import { STALE } from '../forwarding/refusals.ts'
+import { RequestKeys } from '../forwarding/request-keys.ts'
+import type { RouterSettings } from '../forwarding/router-settings.ts'
 
 /** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
 const RETRY_BYTES_MAX = 16_384
