@@ -136,10 +136,10 @@ export class DiskFailover {
       node.config.number('dead-timeout') +
       stableAfterFor(members.agreed.size, splitBrainSettings(node.config))
     if (!members.isUp || nowMs - this.#stalledSinceMs < evictMs) return false
-    const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
-    if ([...members.agreed.keys()].filter(isReady).length < members.replicationFactor) return false
+    const hasCaughtUp = (id: string): boolean => peerStatuses.mayBePrimary(id)
+    if ([...members.agreed.keys()].filter(hasCaughtUp).length < members.replicationFactor) return false
     // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
-    return roles.lists.all.every((owners) => !owners.includes(selfId) || hasMajority(owners, isReady))
+    return roles.lists.all.every((owners) => !owners.includes(selfId) || hasMajority(owners, hasCaughtUp))
   }
 
   get #condition(): DiskCondition {
@@ -165,7 +165,7 @@ export class DiskFailover {
         selfId,
         lists: roles.lists.all,
         isReachable: (id) => peerStatuses.mayHold(id),
-        isReady: (id) => peerStatuses.mayBePrimary(id),
+        hasCaughtUp: (id) => peerStatuses.mayBePrimary(id),
         conditionOf: (id) => (id === selfId ? condition : peerStatuses.diskOf(id).condition),
       },
       this.#participation,
@@ -225,6 +225,6 @@ export class DiskFailover {
     disk.isWithdrawn = isWithdrawn
     disk.hasSteppedDown = hasSteppedDown
     members.announceDisk({ condition, isWithdrawn })
-    if (isReturning && members.isUp && copies.missingCount === 0) members.becomeReady()
+    if (isReturning && members.isUp && copies.missingCount === 0) members.markCaughtUp()
   }
 }

@@ -369,11 +369,11 @@ export class Disk implements NodeDisk {
     return 'MISCONF Too many changes are waiting for the disk: write less in one script, or check the disk'
   }
 
-  holdReply({ connection, isProxied }: Session, length: number): void {
+  holdReply({ connection, isForwarded }: Session, length: number): void {
     const { log } = this
     const { lsn } = log
     // Writes are refused while the disk is full, and reads must not block until an operator frees space.
-    if (lsn <= log.committed || isProxied || log.isIdleWhileStuck) return
+    if (lsn <= log.committed || isForwarded || log.isIdleWhileStuck) return
     const { connections, placeholders, lsns } = this.#held
     const last = lsns.length - 1
     const isSameLsn = last >= 0 && lsns[last] === lsn

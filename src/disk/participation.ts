@@ -20,17 +20,17 @@ export interface OwnersView {
   /** The distinct owner lists of the placement. */
   readonly lists: readonly (readonly string[])[]
   isReachable(id: string): boolean
-  isReady(id: string): boolean
+  hasCaughtUp(id: string): boolean
   conditionOf(id: string): DiskCondition
 }
 
 export function participationOf(view: OwnersView, current: Participation): Participation {
-  const { conditionOf, isReachable, isReady, lists, selfId } = view
+  const { conditionOf, isReachable, hasCaughtUp, lists, selfId } = view
   const condition = conditionOf(selfId)
   const isBetter = (id: string): boolean => {
     const other = conditionOf(id)
     // A node that is still catching up may need this node's copy, unless that is unavailable anyway.
-    if (other === 'ok' && !isReady(id) && condition !== 'stalled') return false
+    if (other === 'ok' && !hasCaughtUp(id) && condition !== 'stalled') return false
     return isReachable(id) && DISK_CONDITIONS.indexOf(other) < DISK_CONDITIONS.indexOf(condition)
   }
   const isLastCandidate = (owners: readonly string[]): boolean =>

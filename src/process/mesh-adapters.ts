@@ -332,7 +332,7 @@ async function resign(
     replication.logWriter.waitingCount + forwards.count > 0 ||
     mesh.routing.forwardProtocol.backlog.isBeingFetched ||
     isElectedPrimary()
-  if (members.isReady && roles.hasPeers && hasSuccessor()) {
+  if (members.hasCaughtUp && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
     for (
       const untilMs = monotonicMs() + LEAVE_TIMEOUT_MS;

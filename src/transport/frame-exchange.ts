@@ -61,7 +61,7 @@ export class Exchange {
   isAccepting: boolean
   readonly #link: FlushableLink & PreambleLink
   /**
-   * True if this node has only the restricted credential of a proxy (edge) node. Sending a verb that it does not permit
+   * True if this node has only the restricted credential of an edge node. Sending a verb that it does not permit
    * would make the peer close the link.
    */
   readonly #hasEdgeKey: boolean

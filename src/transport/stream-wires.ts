@@ -115,7 +115,7 @@ export class StreamWires implements Wires {
     this.#onError = (error) => onError('the custom transport', error)
   }
 
-  /** Without a listener, as on a proxy-only node, all incoming traffic is dropped. */
+  /** Without a listener, as on an edge node, all incoming traffic is dropped. */
   async open(address: Address, listener: BusListener | undefined): Promise<void> {
     const listenerFor = (from: string): BusListener | undefined => {
       if (isAddress(from)) return this.#endpoint && listener

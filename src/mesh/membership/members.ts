@@ -133,8 +133,8 @@ export class MeshMembers {
   readonly peerStatuses: PeerStatuses
   readonly groups = new GroupAssignments()
   placement = new Placement([], 0, new Uint16Array(0))
-  /** True once this node has caught up on its copies, or needs none. */
-  isReady = false
+  /** True once this node has its copies, or needs none. That is one condition of being ready (src/node/readiness/readiness.ts). */
+  hasCaughtUp = false
   hasResigned = false
   readonly decommission: Decommission
   /** Counts peers that this node suspected or declared dead, and members that left or were removed. */
@@ -163,7 +163,7 @@ export class MeshMembers {
     const { id, membership, roles } = settings
     this.peerStatuses = new PeerStatuses(
       id,
-      () => this.isReady,
+      () => this.hasCaughtUp,
       (peerId) => this.#lastSeenMs(peerId),
     )
     this.membership = new Membership(
@@ -432,7 +432,7 @@ export class MeshMembers {
    */
   get isAlone(): boolean {
     const { members } = this.placement
-    return this.isReady && this.isUp && members.length === 1 && members[0] === this.#settings.id
+    return this.hasCaughtUp && this.isUp && members.length === 1 && members[0] === this.#settings.id
   }
 
   get hasOthers(): boolean {
@@ -481,9 +481,9 @@ export class MeshMembers {
    * Announces that this node has caught up with the other owners of its slots. It need not be a member yet, because gossip admits
    * nobody while a member is unreachable.
    */
-  becomeReady(): void {
-    if (this.isReady || this.hasResigned || this.hasSteppedDown) return
-    this.isReady = true
+  markCaughtUp(): void {
+    if (this.hasCaughtUp || this.hasResigned || this.hasSteppedDown) return
+    this.hasCaughtUp = true
     if (this.#edgeMemberList === undefined) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#callbacks.onMembers(false)
   }
@@ -494,9 +494,9 @@ export class MeshMembers {
   }
 
   /** Announces that this node must catch up again, because the other owners have continued without it. */
-  becomeUnready(): void {
-    if (!this.isReady) return
-    this.isReady = false
+  markBehind(): void {
+    if (!this.hasCaughtUp) return
+    this.hasCaughtUp = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#callbacks.onMembers(false)
   }
@@ -504,7 +504,7 @@ export class MeshMembers {
   /** Steps down before a shutdown that moves no data. This node remains an owner, but other owners become the primaries. */
   resign(): void {
     this.hasResigned = true
-    this.isReady = false
+    this.hasCaughtUp = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#callbacks.onMembers(false)
   }
@@ -524,7 +524,7 @@ export class MeshMembers {
   /** Announces the status of this node's disk, and whether the node has stepped down because of it. */
   announceDisk(status: DiskStatus): void {
     this.peerStatuses.localDisk = status
-    if (this.hasSteppedDown) this.isReady = false
+    if (this.hasSteppedDown) this.hasCaughtUp = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#callbacks.onMembers(false)
   }
@@ -568,17 +568,20 @@ export class MeshMembers {
   #nodeMeta(): Buffer {
     const { client, httpPort, httpsPort, configHashes, name } = this.#settings
     const { hasResigned, hasSteppedDown } = this
-    if (this.isReady && (hasResigned || hasSteppedDown))
-      assertionFailed('A node that has stepped down must not be ready.', { hasResigned, hasSteppedDown })
+    if (this.hasCaughtUp && (hasResigned || hasSteppedDown))
+      assertionFailed('A node that has stepped down must not count as caught up.', {
+        hasResigned,
+        hasSteppedDown,
+      })
     return encodeNodeMeta({
       clientPort: client.port || this.#deps.node.port,
       httpPort,
       tlsPort: client.tlsPort,
       httpsPort,
-      isReady: this.isReady,
+      hasCaughtUp: this.hasCaughtUp,
       hasResigned: this.hasResigned,
       disk: this.peerStatuses.localDisk,
-      isSeedless: (this.isReady || hasSteppedDown) && !this.membership.hasSeeds,
+      isSeedless: (this.hasCaughtUp || hasSteppedDown) && !this.membership.hasSeeds,
       isSlow: this.peerStatuses.isLocalSlow,
       host: client.host,
       name,
@@ -634,7 +637,7 @@ export class MeshMembers {
         return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
       case 'self_removed':
-        this.isReady = false
+        this.hasCaughtUp = false
         this.#onSelfRemoved()
         return this.onAgreed()
       case 'self_detached':
@@ -653,7 +656,7 @@ export class MeshMembers {
   }
 
   #onDetached(): void {
-    this.isReady = false
+    this.hasCaughtUp = false
     this.decommission.onDetached()
     this.#onSelfRemoved()
     for (const { id } of [...this.peerStatuses.all()]) this.#onEvicted(id)
@@ -661,7 +664,7 @@ export class MeshMembers {
   }
 
   #forgetMesh(): void {
-    this.isReady = false
+    this.hasCaughtUp = false
     for (const { id } of [...this.peerStatuses.all()])
       if (this.membership.generation.swim.get(id) === undefined) this.#onEvicted(id)
     this.onAgreed()
@@ -704,7 +707,7 @@ export class MeshMembers {
         )
       this.placement = placement
     }
-    if (this.ownsNoSlots) this.becomeReady()
+    if (this.ownsNoSlots) this.markCaughtUp()
     this.#callbacks.onMembers(true)
   }
 }

@@ -2,8 +2,8 @@
  * Tracks the status of each peer from three sources: gossip (liveness and metadata), links (up or refused), and traffic
  * (when the peer was last seen).
  *
- * Each node's gossip metadata announces its client address and whether it is ready. A node is ready once it has caught up
- * on its copies, or needs none. Who votes and who is elected is decided by the shards, not by this status.
+ * Each node's gossip metadata announces its client address and whether it has caught up on its copies, or needs
+ * none. Who votes and who is elected is decided by the shards, not by this status.
  */
 import type { MemberRecord } from '../../../gossip/index.ts'
 import { areFingerprints } from '../../config/index.ts'
@@ -14,7 +14,7 @@ export interface NodeMeta {
   readonly httpPort: number
   readonly tlsPort?: number
   readonly httpsPort?: number
-  readonly isReady: boolean
+  readonly hasCaughtUp: boolean
   /** The node ranks after the other owners of its slots (src/node/failover/automatic-failover.ts). */
   readonly isSlow?: boolean
   /** The node is shutting down, but stays an owner. */
@@ -33,7 +33,7 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
-const READY = 1
+const CAUGHT_UP = 1
 const SLOW = 2
 const SEEDLESS = 4
 const RESIGNED = 8
@@ -42,13 +42,13 @@ const WITHDRAWN = 16
 const CONDITION_SHIFT = 5
 const CONDITION_MASK = 7
 const HEALTHY_DISK: DiskStatus = { condition: 'ok', isWithdrawn: false }
-const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
+const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, hasCaughtUp: false, host: '', name: '' }
 
 /** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
-  const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
+  const { clientPort, host, hostname = '', httpPort, hasCaughtUp, listensOnAll = 0, marks, name } = nodeMeta
   const flags =
-    (isReady ? READY : 0) |
+    (hasCaughtUp ? CAUGHT_UP : 0) |
     (nodeMeta.isSlow ? SLOW : 0) |
     (nodeMeta.hasResigned ? RESIGNED : 0) |
     diskFlagsOf(nodeMeta) |
@@ -74,7 +74,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       httpPort,
       ...(isPort(tlsPort) && { tlsPort }),
       ...(isPort(httpsPort) && { httpsPort }),
-      isReady: (Number(flags) & READY) !== 0,
+      hasCaughtUp: (Number(flags) & CAUGHT_UP) !== 0,
       ...((Number(flags) & SLOW) !== 0 && { isSlow: true }),
       ...((Number(flags) & RESIGNED) !== 0 && { hasResigned: true }),
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
@@ -127,17 +127,17 @@ export class PeerStatuses {
   isLocalSlow = false
   readonly #byId = new Map<string, PeerStatus>()
   readonly #selfId: string
-  readonly #isSelfReady: () => boolean
+  readonly #hasSelfCaughtUp: () => boolean
   readonly #lastHeartbeatMs: (id: string) => number | undefined
 
   /** `lastHeartbeatMs` returns the monotonic time of a peer's last heartbeat. */
   constructor(
     selfId: string,
-    isSelfReady: () => boolean,
+    hasSelfCaughtUp: () => boolean,
     lastHeartbeatMs: (id: string) => number | undefined,
   ) {
     this.#selfId = selfId
-    this.#isSelfReady = isSelfReady
+    this.#hasSelfCaughtUp = hasSelfCaughtUp
     this.#lastHeartbeatMs = lastHeartbeatMs
   }
 
@@ -220,8 +220,8 @@ export class PeerStatuses {
   }
 
   mayBePrimary(id: string): boolean {
-    if (id === this.#selfId) return this.#isSelfReady()
-    return this.mayHold(id) && this.#byId.get(id)!.nodeMeta.isReady
+    if (id === this.#selfId) return this.#hasSelfCaughtUp()
+    return this.mayHold(id) && this.#byId.get(id)!.nodeMeta.hasCaughtUp
   }
 
   lastSeenMs(id: string): number {

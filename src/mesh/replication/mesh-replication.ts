@@ -108,7 +108,7 @@ export class MeshReplication {
   #wasUnlogged = false
   #wasVoter = false
   /** In its current mesh. */
-  #hasBeenReady = false
+  #wasCaughtUp = false
   #unconfirmedFailovers = 0
   /** The shards that this node had after the last step, and the last IDs that it had in its current mesh. */
   #shards: readonly Shard[] = []
@@ -527,7 +527,7 @@ export class MeshReplication {
   onTick(nowMs: number, share: number): void {
     this.heldLeases.onTick()
     this.#roleTracker.onTick()
-    const hasCopies = this.missingCount === 0 && this.#deps.members.isReady
+    const hasCopies = this.missingCount === 0 && this.#deps.members.hasCaughtUp
     if (hasCopies) this.#outOfMemory.isReported = false
     this.offsets.onTick(nowMs)
     this.tickShards(nowMs, share)
@@ -626,24 +626,24 @@ export class MeshReplication {
       this.#updateWatchHistory()
       this.#listeners.onRolesChanged(false)
     }
-    this.updateReadiness()
+    this.updateCaughtUp()
   }
 
   /**
    * Once all nodes are ready, any one of them may be stopped. That no longer holds if a voter was removed without a replacement,
    * as happens while it is frozen or cut off.
    */
-  protected updateReadiness(): void {
+  protected updateCaughtUp(): void {
     const { members } = this.#deps
     const { localCopies } = this
     const { isVoter } = localCopies
     const wasRemoved = this.#wasVoter && !isVoter
     this.#wasVoter = isVoter
-    this.#hasBeenReady = this.#shards.length > 0 && (this.#hasBeenReady || members.isReady)
-    if (wasRemoved && localCopies.isVoterMissing) members.becomeUnready()
-    if (members.isReady) return
+    this.#wasCaughtUp = this.#shards.length > 0 && (this.#wasCaughtUp || members.hasCaughtUp)
+    if (wasRemoved && localCopies.isVoterMissing) members.markBehind()
+    if (members.hasCaughtUp) return
     // Readiness must not wait for a readmission, because gossip admits nobody while another member is unreachable.
-    const isUnplaced = members.ownsNoSlots || (this.#hasBeenReady && !members.isUp)
+    const isUnplaced = members.ownsNoSlots || (this.#wasCaughtUp && !members.isUp)
     // `isStandby` does not cover a switch to single-primary mode, which waits until all nodes are ready.
     const isSpare = this.isStandby || (isUnplaced && !isVoter && !localCopies.isVoterMissing)
     if (isSpare || localCopies.hasCaughtUp) this.#listeners.onCaughtUp()

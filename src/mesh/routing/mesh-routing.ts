@@ -97,7 +97,7 @@ function failParked(
 ): void {
   if (refusal !== undefined) roles.onWaitTimeout()
   const error = refusal ?? timeoutErrorFor(slot)
-  if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
+  if (!session.isForwarded) node.statistics.countError(error.slice(0, error.indexOf(' ')))
   // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
   if (session.replyMode === 'on' || session.routedCommand !== -1) refuseOrSignal(session, error)
   else if (session.replyMode === 'skip') session.replyMode = 'on'

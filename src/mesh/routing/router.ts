@@ -98,7 +98,7 @@ export interface RouterDeps extends LeaseReadsDeps {
 export class Router implements RequestRouter {
   readonly settings: RouterSettings
   /**
-   * True while this node is starting or a forwarding-only (edge) node is connecting. Requests that need slot owners are
+   * True while this node is starting or an edge node is connecting. Requests that need slot owners are
    * parked.
    */
   isClosed = false
@@ -169,11 +169,11 @@ export class Router implements RequestRouter {
 
   #route(session: Session, spec: CommandSpec, args: Args): boolean {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return this.#refuse(session, NOT_RETRIED)
-    if (session.isProxied && this.#isFencedByTerm(session, spec, args)) return this.#refuse(session, FENCED)
+    if (session.isForwarded && this.#isFencedByTerm(session, spec, args)) return this.#refuse(session, FENCED)
     if (this.#cache.isOn && this.#tryHit(session, spec, args)) return false
     if ((this.isClosed || this.isThawing) && this.#needsPeers(spec)) {
       if (this.refusal !== undefined) return this.#refuseAndDiscard(session, this.refusal)
-      if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
+      if (!session.isForwarded) return this.#park(session, args, NO_OWNERS)
     }
     const { parking } = this.#deps
     if (parking.wouldOvertake(session) && (needsOwners(spec) || isPublishCommand(spec)))
@@ -187,7 +187,7 @@ export class Router implements RequestRouter {
       if (grantedLeases.count === 0 && this.#servesAll(session)) return true
       const slot = space.lookAhead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
       if (!this.#isServed(session, slot)) return this.#admitSlot(session, spec, args, slot)
-      if (grantedLeases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isProxied)
+      if (grantedLeases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isForwarded)
         this.#barriers.readSlot = slot
       return true
     }
@@ -202,8 +202,8 @@ export class Router implements RequestRouter {
   #admitDuringEncoding(session: Session, spec: CommandSpec, args: Args): boolean {
     const slot = this.#encodingWaits.awaitedSlotOf(session, spec, args)
     if (slot === undefined) return true
-    const isForwarded = session.connection instanceof Forwarded
-    return isForwarded ? this.#refuseAndDiscard(session, KEY_BUSY) : this.#park(session, args, slot)
+    const isInFrame = session.connection instanceof Forwarded
+    return isInFrame ? this.#refuseAndDiscard(session, KEY_BUSY) : this.#park(session, args, slot)
   }
 
   /** Precedes the checks for links and primaries, because hits continue while the primary is unreachable. */
@@ -271,7 +271,7 @@ export class Router implements RequestRouter {
 
   admitQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return NOT_RETRIED
-    if (spec.script !== undefined && !session.isProxied) this.#scripts.prepare(spec, args)
+    if (spec.script !== undefined && !session.isForwarded) this.#scripts.prepare(spec, args)
     const { policy } = this.settings
     if (policy !== null) {
       const transaction = session.transaction!
@@ -376,7 +376,7 @@ export class Router implements RequestRouter {
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */
   #applyPolicy(policy: ConsistencyPolicy, session: Session, spec: CommandSpec, args: Args): void {
-    if (session.isProxied || session.hasOwnLevels) return
+    if (session.isForwarded || session.hasOwnLevels) return
     this.#keys.read(spec, args)
     policy.use(session, args, this.#keys.positions)
     if (spec.name !== 'exec' || session.transaction === null) return
@@ -415,7 +415,7 @@ export class Router implements RequestRouter {
   #parkBehindEarlier(session: Session, args: Args): boolean {
     const { forwards, parking } = this.#deps
     const client = clientOf(clientFlagsOf(session))
-    if (session.isProxied || session === this.#caughtUp || !forwards.mayHavePending(client)) return false
+    if (session.isForwarded || session === this.#caughtUp || !forwards.mayHavePending(client)) return false
     this.#park(session, args, EARLIER)
     if (!parking.has(session)) return true
     forwards.order.afterReplies(client, () => {
@@ -435,7 +435,7 @@ export class Router implements RequestRouter {
     if (roles.isSinglePrimary || !broadcastsMessages) {
       const role = roles.roles[0]
       if (role === ELSEWHERE) {
-        if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+        if (session.isForwarded) return this.#refuse(session, NOT_PRIMARY)
         node.broadcaster?.onForwarded(session, args, roles.primaryId(0)!)
         return this.#forwardToPrimary(session, spec, args, 0)
       }
@@ -448,7 +448,7 @@ export class Router implements RequestRouter {
     }
     if (node.broadcaster === null || node.broadcaster.tryRegister()) return true
     const slot = node.broadcaster.witnessSlot
-    if (slot === undefined) return this.#refuse(session, session.isProxied ? NOT_PRIMARY : DOWN)
+    if (slot === undefined) return this.#refuse(session, session.isForwarded ? NOT_PRIMARY : DOWN)
     return parking.park(session, args, slot, DOWN) ? false : this.#refuse(session, TOO_MANY_WAITING)
   }
 
@@ -500,7 +500,7 @@ export class Router implements RequestRouter {
   #admitManyNodes(session: Session, spec: CommandSpec, args: Args): boolean {
     const { roles, scatterGather } = this.#deps
     const { slots } = this.#keys
-    if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+    if (session.isForwarded) return this.#refuse(session, NOT_PRIMARY)
     if (!this.#isCacheMiss(session, spec, args) || slots.some((slot) => roles.roles[slot] === NO_PRIMARY))
       return scatterGather.onManyNodes(session, spec, args, this.#keys)
     if (scatterGather.canReadLocally(session, spec, this.#keys)) return true
@@ -540,7 +540,7 @@ export class Router implements RequestRouter {
     const role = roles.roles[slot]!
     if ((spec.flags & PUBSUB) !== 0) return this.#admitChannels(session, spec, args)
     if (role === SERVING) return this.#admitServed(session, spec, args, slot)
-    if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isProxied) {
+    if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isForwarded) {
       // Replicated writes do not wake blocked clients, so blocking reads go to the primary. So do reads that the client
       // caches.
       const { call, replicaView, space } = this.#deps
@@ -554,7 +554,7 @@ export class Router implements RequestRouter {
       if (canReadLocally) return true
     }
     if (role === ELSEWHERE) {
-      if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+      if (session.isForwarded) return this.#refuse(session, NOT_PRIMARY)
       return this.#forwardToPrimary(session, spec, args, slot)
     }
     if (role === NO_PRIMARY) return awaitPrimaryOrRefuse(this.#deps, session, args, slot, NOT_SERVED)

@@ -73,7 +73,7 @@ export class ScatterGather {
   onAllShards(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!isFlushCommand(spec)) return refuse(session, SWAP_REFUSED)
     if (!isFlushMode(args)) return true
-    if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
+    if (session.isForwarded) return refuseOrSignal(session, NOT_PRIMARY)
     const placeholder = new ReplyPlaceholder(session)
     const caller = { database: session.database, clientFlags: clientFlagsOf(session) }
     placeholder.hold()

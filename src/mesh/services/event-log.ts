@@ -127,7 +127,7 @@ export class MeshEventLog implements OperatorLog {
   #reportPause(): void {
     const lagMs = this.#deps.pauses.lateMs
     // A starting node is busy, and no client waits for it yet.
-    if (lagMs < PAUSE_MS || !this.#deps.members.isReady) return
+    if (lagMs < PAUSE_MS || !this.#deps.members.hasCaughtUp) return
     const nowMs = this.#deps.clock.monotonicMs()
     const isBusy = this.#deps.pauses.wasBusy(lagMs)
     if (isBusy && nowMs - this.#busyLoggedMs < BUSY_LOG_INTERVAL_MS) return
@@ -227,7 +227,7 @@ export class MeshEventLog implements OperatorLog {
   #buildView(): MemberView {
     const { replication, members, roles } = this.#deps
     return {
-      isReady: (members.isReady || members.hasResigned || members.hasSteppedDown) && members.isUp,
+      hasCaughtUp: (members.hasCaughtUp || members.hasResigned || members.hasSteppedDown) && members.isUp,
       selfCount: this.#deps.memberSource.selfCount,
       others: this.#others(),
       ...this.#unavailableKeys(),

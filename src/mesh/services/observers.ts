@@ -165,7 +165,7 @@ export class MeshObservers implements OtherNodes {
     if (spec === undefined || !spec.isMeshScoped || !spec.acceptsCount(args.count)) return undefined
     if (!mayRun(user, spec.number)) return undefined
     const session = createInternalSession(new ReplyWriter(this.#slabs))
-    session.isProxied = true
+    session.isForwarded = true
     session.writer.protocol = isResp3 ? 3 : 2
     const call = new Call(node, space, effects, session, spec, table)
     call.args = args

@@ -39,7 +39,8 @@ export class PrimaryAnnouncer {
     const { members, node, peerStatuses, roles, selfId } = this.#deps
     const id = roles.isSinglePrimary ? roles.primaryId(0) : undefined
     if (id !== this.#candidate.id) this.#candidate = { id, sinceMs: nowMs }
-    if (id === undefined || id === this.#primary?.id || !(members.isReady || members.hasSteppedDown)) return
+    if (id === undefined || id === this.#primary?.id || !(members.hasCaughtUp || members.hasSteppedDown))
+      return
     // A partitioned node assumes each owner in turn to be the primary, and must not direct clients to it without
     // evidence.
     const isVerified =

@@ -109,7 +109,7 @@ export class MeshTracking implements TrackingPeers {
       if (feed.hasGap) continue
       const isRestricted = !pool.isTrusted(peerId)
       if (isRestricted && !mayReadKey(forwardProtocol.userOf(peerId), key.subarray(start, end))) continue
-      const isWriterThere = writer?.isProxied && writer.connection.remoteAddress === peerId
+      const isWriterThere = writer?.isForwarded && writer.connection.remoteAddress === peerId
       append(feed, isWriterThere ? writer.clientNumber : 0, key, start, end)
     }
     wake()

@@ -185,7 +185,7 @@ export class PlacementController {
   /** Logs when the placement changes, and when the mesh gets its first standby. */
   #log(): void {
     const { eventLog, members, roles } = this.#deps
-    if (!members.isReady || roles.primaryId(0) === undefined) return
+    if (!members.hasCaughtUp || roles.primaryId(0) === undefined) return
     const hasSwitched = this.#loggedEpoch !== undefined && this.#loggedEpoch !== members.epoch
     const hasStandbys = roles.isSinglePrimary && this.#dataNodeIds.length > members.replicationFactor
     const isNews = hasSwitched || (hasStandbys && !this.#hadStandbys)

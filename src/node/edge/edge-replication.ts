@@ -36,5 +36,5 @@ export class EdgeReplication extends MeshReplication {
 
   protected override requestShardTick(): void {}
 
-  protected override updateReadiness(): void {}
+  protected override updateCaughtUp(): void {}
 }

@@ -167,7 +167,7 @@ export class Failover {
     this.changedMs = clock.monotonicMs()
     if (members.preference !== undefined) replication.onPreferred(members.preference.id)
     // A joining node receives a preference that may be old.
-    if (members.preference === undefined || !members.isReady) return
+    if (members.preference === undefined || !members.hasCaughtUp) return
     const { id, reason } = members.preference
     const name = this.#nameOf(id)
     const level = reason === 'manual' ? 'notice' : 'warning'

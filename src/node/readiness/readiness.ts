@@ -1,8 +1,8 @@
 /**
  * The health rule of a node, shared by /readyz, /primaryz, CLUSTER INFO, the replication role, Sentinel replies, the
  * metrics and the mesh health check (management/health.ts). A node is ready if it serves requests (served-slots.ts), has
- * caught up on its copies, and is not draining. Rolling updates rely on all three. `deps.edge` is set only on a proxy
- * node that stores no data.
+ * caught up on its copies, and is not draining. Rolling updates rely on all three. `deps.edge` is set only on an edge
+ * node.
  *
  * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
  * while it catches up.
@@ -127,7 +127,7 @@ export class MeshReadiness {
 
   /** Slots that are gained later do not count, or rebalancing would make all nodes unready at the same time. */
   get #hasCaughtUp(): boolean {
-    return this.#hasBeenReady && this.#deps.members.isReady
+    return this.#hasBeenReady && this.#deps.members.hasCaughtUp
   }
 
   get #isDraining(): boolean {
@@ -182,10 +182,10 @@ export class MeshReadiness {
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
     }
     // The nodes that only this one cannot reach are working, and must not be offered to `hypercache forget`.
-    const hasCopies = members.isReady || this.#deps.node.disk?.hasSteppedDown === true
+    const hasCopies = members.hasCaughtUp || this.#deps.node.disk?.hasSteppedDown === true
     if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
     const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
-    const isWaiting = this.#slots.isStalled || !members.isReady
+    const isWaiting = this.#slots.isStalled || !members.hasCaughtUp
     const needed = isWaiting ? [...replication.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...needed])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
@@ -265,7 +265,8 @@ export class MeshReadiness {
     const { edge, members, otherMeshes, replication, roles, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
-    this.#knowsOwners ||= edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.isReady
+    this.#knowsOwners ||=
+      edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.hasCaughtUp
     const { detachment } = members.membership
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false
@@ -304,7 +305,7 @@ export class MeshReadiness {
     this.#isStale = false
     slots.update()
     if (slots.availableCount < SLOT_COUNT) node.idleMode.end()
-    const hasData = members.isReady && replication.isSettled && node.users.isKnown
+    const hasData = members.hasCaughtUp && replication.isSettled && node.users.isKnown
     const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
     this.#hasBeenReady ||= isFirstReady
     if (isFirstReady) this.#onReady?.()
@@ -318,7 +319,7 @@ export class MeshReadiness {
     this.#hasReportedSinceTick = false
     this.#lastServingMs ??= nowMs
     // A node that gossip has removed goes on serving if it reaches most voters.
-    const isTakingPart = (members.isUp && members.isReady) || (members.isDowned && this.isServing)
+    const isTakingPart = (members.isUp && members.hasCaughtUp) || (members.isDowned && this.isServing)
     if (isTakingPart && !this.#slots.isStalled && this.isServing) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''

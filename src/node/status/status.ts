@@ -278,7 +278,7 @@ export class MeshStatus implements MeshInterface {
       httpsPort: settings.httpsPort,
       roles: settings.roles,
       status: member?.status ?? (this.#mesh.members.isUp ? 'up' : 'joining'),
-      health: this.#mesh.isReady ? 'online' : 'loading',
+      health: this.#mesh.hasCaughtUp ? 'online' : 'loading',
       isReady: this.#mesh.readiness.isReady,
       isSelf: true,
       isLinkUp: true,
@@ -337,12 +337,12 @@ export class MeshStatus implements MeshInterface {
   }
 
   #healthOf(id: string): NodeHealth {
-    if (id === this.selfId) return this.#mesh.isReady ? 'online' : 'loading'
+    if (id === this.selfId) return this.#mesh.hasCaughtUp ? 'online' : 'loading'
     const peerStatus = this.#mesh.peerStatuses.get(id)
     const liveness = this.#mesh.membership.generation.swim.get(id)?.liveness
     if (!peerStatus?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || peerStatus.isLost) return 'suspect'
-    return peerStatus.nodeMeta.isReady ? 'online' : 'loading'
+    return peerStatus.nodeMeta.hasCaughtUp ? 'online' : 'loading'
   }
 
   #nameOf(id: string): string {

@@ -95,7 +95,7 @@ export class EventLoop {
     this.#mesh = mesh
     this.wake = new GroupCommit({
       writeCount: () => (mesh.replication.logWriter.hasOpen ? mesh.node.effects.count : 0),
-      commit: () => this.flush(),
+      flush: () => this.flush(),
       soon,
       monotonicMs: () => mesh.clock.monotonicMs(),
     }).wake

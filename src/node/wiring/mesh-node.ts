@@ -257,8 +257,8 @@ export class MeshNode {
     return this.members.placement
   }
 
-  get isReady(): boolean {
-    return this.members.isReady
+  get hasCaughtUp(): boolean {
+    return this.members.hasCaughtUp
   }
 
   get forwards(): Forwards {

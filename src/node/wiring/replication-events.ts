@@ -108,14 +108,14 @@ export class ReplicationEvents {
   #beforeDiscard(): void {
     const { members, pool } = this.#mesh
     this.#reportPossibleLoss('history-discarded', HISTORY_DISCARDED, [])
-    members.becomeUnready()
+    members.markBehind()
     // The peers drop the catalogs that they are holding, and send their own again (catalogs/held-updates.ts).
     pool.closeLinks()
     this.#mesh.forgetOrderedCatalogs()
   }
 
   #onCaughtUp(): void {
-    this.#mesh.members.becomeReady()
+    this.#mesh.members.markCaughtUp()
     this.#mesh.readiness.onCaughtUp()
   }
 

@@ -226,7 +226,7 @@ export class Dispatch {
     const { router } = node
     const { length } = session.writer
     if (router !== null && !this.#route(router, session, spec, args)) return
-    if (session.isProxied && router !== null && this.#rejectIfFrameOverBudget(router, session, spec, args))
+    if (session.isForwarded && router !== null && this.#rejectIfFrameOverBudget(router, session, spec, args))
       return
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
     if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return
@@ -315,7 +315,7 @@ export class Dispatch {
       }
       this.#executor.endTurn()
       if (node.scripting.long === null) this.#executor.endSuspended()
-      const stillSendsReply = sendsReply && (session.isProxied || node.clients.get(session.id) === session)
+      const stillSendsReply = sendsReply && (session.isForwarded || node.clients.get(session.id) === session)
       if (!stillSendsReply) writer.truncate(start)
       this.#finish(session, start, stillSendsReply)
       node.router?.onTurnEnd(session)
@@ -352,7 +352,7 @@ export class Dispatch {
     session.routedCommand = spec.number
     const isLocal = router.route(session, spec, args)
     session.routedCommand = -1
-    if (isLocal || session.isProxied) return isLocal
+    if (isLocal || session.isForwarded) return isLocal
     const { monitors, statistics } = this.#node
     if (router.hasTakenOver(session, length)) {
       statistics.calls[spec.number]!++
@@ -368,7 +368,7 @@ export class Dispatch {
 
   /** Feeds a forwarded request to MONITOR clients. For a transaction, the queued commands precede the EXEC. */
   #feedMonitors(session: Session, spec: CommandSpec, args: Args, transaction: Transaction | null): void {
-    // On a forwarding-only (edge) node with restricted credentials, the executing node feeds the monitors instead.
+    // On an edge node with restricted credentials, the executing node feeds the monitors instead.
     if (this.#node.users.edgeUser !== undefined) return
     if (spec.name === 'exec' && transaction !== null) {
       transaction.rewind()
@@ -394,7 +394,7 @@ export class Dispatch {
     const flags = spec.flags
     const needsAclCheck = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
     if (needsAclCheck && !this.#authorize(session, spec, args)) return null
-    if (session.isProxied && !spec.isForwardable) return this.#reject(session, spec, NOT_FOR_PEERS)
+    if (session.isForwarded && !spec.isForwardable) return this.#reject(session, spec, NOT_FOR_PEERS)
     if (args.requestEnd - args.requestStart > SHORT_REQUEST_BYTES) {
       const refusal = this.#checkLength(session, spec, args)
       if (refusal !== undefined) return this.#reject(session, spec, refusal)
@@ -435,17 +435,17 @@ export class Dispatch {
     const length = args.requestEnd - args.requestStart
     if (length > payloadBytesMax) return TOO_LONG
     const allowanceBytes = dumpAllowanceBytes(config)
-    if (!session.isProxied && allowanceBytes === 0) return undefined
-    if (session.isProxied && length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
+    if (!session.isForwarded && allowanceBytes === 0) return undefined
+    if (session.isForwarded && length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
     const bulkBytesMax = config.number('proto-max-bulk-len') + (spec.takesDumpPayload ? allowanceBytes : 0)
     if (!hasLongerArgument(args, bulkBytesMax)) return undefined
-    return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
+    return session.isForwarded ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
 
   #rejectOutOfSpace(session: Session, spec: CommandSpec): null {
     const error = outOfSpaceError(this.#node)
     // The client of a forwarded transaction sees only the reply to EXEC, which must therefore name the cause.
-    if (session.isProxied && session.transaction !== null) session.transaction.refusal ??= error
+    if (session.isForwarded && session.transaction !== null) session.transaction.refusal ??= error
     return this.#reject(session, spec, error)
   }
 
@@ -471,7 +471,7 @@ export class Dispatch {
     let refusal = loginState || undefined
     if (!session.isAuthenticated && (spec.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
     // A forwarded transaction was already checked when its coordinator queued it. EXEC rechecks its commands.
-    if (!session.isProxied || session.transaction === null || spec.name === 'exec')
+    if (!session.isForwarded || session.transaction === null || spec.name === 'exec')
       refusal ??= aclErrorOf(this.#executor.call, session, spec, args, 'request')
     if (refusal !== undefined) this.#reject(session, spec, refusal)
     return refusal === undefined
@@ -541,8 +541,8 @@ export class Dispatch {
   #reject(session: Session, spec: CommandSpec | null, error: string): null {
     clearAuthResult(session)
     const statistics = this.#node.statistics
-    if (!session.isProxied) statistics.countError(error.slice(0, error.indexOf(' ')))
-    if (spec !== null && !session.isProxied) statistics.rejectedCalls[spec.number]!++
+    if (!session.isForwarded) statistics.countError(error.slice(0, error.indexOf(' ')))
+    if (spec !== null && !session.isForwarded) statistics.rejectedCalls[spec.number]!++
     if (spec !== null && spec.name === 'exec') {
       session.writer.error(`EXECABORT Transaction discarded because of: ${error.replace(/^ERR /, '')}`)
       session.transaction = null
@@ -570,9 +570,9 @@ export class Dispatch {
       return false
     }
     if (spec.ignoresPause) return false
-    if (session.isProxied && nowMs < node.pausesPeersFromMs) return false
+    if (session.isForwarded && nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holdIfPaused`).
-    if (!node.pausesWritesOnly) return !session.isProxied || spec.name !== 'multi'
+    if (!node.pausesWritesOnly) return !session.isForwarded || spec.name !== 'multi'
     return spec.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(spec, args)
   }
 
@@ -601,7 +601,7 @@ export class Dispatch {
 
 /** Other requests either get -BUSY from the primary, or remain available, such as INFO and cached reads. */
 function reportsBusyPrimary(session: Session, spec: CommandSpec): boolean {
-  if (session.isProxied || (spec.flags & ALLOW_BUSY) !== 0) return false
+  if (session.isForwarded || (spec.flags & ALLOW_BUSY) !== 0) return false
   return spec.fullName === 'ping' || session.transaction !== null
 }
 

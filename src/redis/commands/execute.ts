@@ -47,7 +47,7 @@ export class Executor {
   readonly #reclaimer: Reclaimer
   #batchSpec: CommandSpec | null = null
   #batchCalls = 0
-  #isBatchForwarded = false
+  #isBatchCountedByCoordinator = false
   #batchStartUs = 0
   /** Nesting depth. Commands inside EXEC are always timed individually. */
   #depth = 0
@@ -81,13 +81,18 @@ export class Executor {
     const spec = this.#batchSpec
     if (spec === null) return
     this.#batchSpec = null
-    this.#count(this.#isBatchForwarded, spec, this.#batchCalls, this.#readUs() - this.#batchStartUs)
+    this.#count(
+      this.#isBatchCountedByCoordinator,
+      spec,
+      this.#batchCalls,
+      this.#readUs() - this.#batchStartUs,
+    )
     this.#batchCalls = 0
   }
 
-  #count(isForwarded: boolean, spec: CommandSpec, calls: number, microseconds: number): void {
+  #count(isCountedByCoordinator: boolean, spec: CommandSpec, calls: number, microseconds: number): void {
     const { statistics } = this.#node
-    if (isForwarded) statistics.commandsProcessed += calls
+    if (isCountedByCoordinator) statistics.commandsProcessed += calls
     else statistics.add(spec.number, calls, microseconds)
   }
 
@@ -245,7 +250,7 @@ export class Executor {
     const { args, reply, session } = this.call
     this.endTurn()
     const elapsedUs = this.#readUs() - startUs
-    this.#count(isForwarded(session), spec, 1, elapsedUs)
+    this.#count(isCountedByCoordinator(session), spec, 1, elapsedUs)
     this.#recordDuration(session, spec, args, elapsedUs)
     if (reply.bytes[replyStart] === ERROR_PREFIX) this.#countError(spec, session, replyStart)
   }
@@ -268,7 +273,7 @@ export class Executor {
       this.endTurn()
       if (!this.#isSuspended) call.budget.beginSingleCommand()
       this.#batchSpec = spec
-      this.#isBatchForwarded = isForwarded(call.session)
+      this.#isBatchCountedByCoordinator = isCountedByCoordinator(call.session)
       this.#batchStartUs = this.#readUs()
     }
     this.#batchCalls++
@@ -291,7 +296,7 @@ export class Executor {
       this.#depth--
     }
     const elapsedUs = this.#readUs() - startUs
-    if (!call.isBlocked) this.#count(isForwarded(session), spec, 1, elapsedUs)
+    if (!call.isBlocked) this.#count(isCountedByCoordinator(session), spec, 1, elapsedUs)
     else if (spec.script !== undefined) return
     this.#recordDuration(session, spec, args, elapsedUs)
     // The commands after a slow command must not see a stale clock.
@@ -307,8 +312,8 @@ export class Executor {
       (spec.flags & SKIP_SLOWLOG) === 0
         ? slowLog.recordIfSlow(elapsedUs, client, spec, args, nowMs)
         : undefined
-    if (entry !== undefined && client.isProxied) others?.resolveClient(client, entry)
-    if (elapsedUs > 1000 && !client.isProxied) latency.sample('command', elapsedUs / 1000, nowMs)
+    if (entry !== undefined && client.isForwarded) others?.resolveClient(client, entry)
+    if (elapsedUs > 1000 && !client.isForwarded) latency.sample('command', elapsedUs / 1000, nowMs)
   }
 
   #invoke(call: Call, spec: CommandSpec, args: Args): void {
@@ -354,12 +359,12 @@ export class Executor {
   #countError(spec: CommandSpec, session: Session, at: number): void {
     const { statistics } = this.#node
     const { bytes, length } = session.writer
-    if (!this.#isErrorCounted && !session.isProxied) statistics.countErrorReply(bytes, at, length)
+    if (!this.#isErrorCounted && !session.isForwarded) statistics.countErrorReply(bytes, at, length)
     this.#isErrorCounted = false
-    if (!isForwarded(session)) statistics.failedCalls[spec.number]!++
+    if (!isCountedByCoordinator(session)) statistics.failedCalls[spec.number]!++
   }
 }
 
-function isForwarded(session: Session): boolean {
-  return session.isProxied && session.caller === null
+function isCountedByCoordinator(session: Session): boolean {
+  return session.isForwarded && session.caller === null
 }

@@ -45,7 +45,7 @@ export function holdUntilCountsPropagate({ node }: Call, { connection }: Session
  */
 export function runOnPeers(call: Call, start: number, merge: Merge = keepLocalReply): void {
   const { args, node, reply, session } = call
-  if (!runsOnAllNodes(call) || session.isProxied) return
+  if (!runsOnAllNodes(call) || session.isForwarded) return
   const { protocol } = session
   if (!call.mayBlock || session.replyMode !== 'on') return node.others!.run(args, protocol, () => {})
   const { connection } = session

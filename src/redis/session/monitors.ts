@@ -80,12 +80,12 @@ export class Monitors {
 }
 
 /**
- * A node reports its own clients' requests, wherever they run. A forwarding-only (edge) node with a restricted
+ * A node reports its own clients' requests, wherever they run. An edge node with a restricted
  * credential (edge key) could forge lines, however, so its requests are reported by the data node that runs them, with
  * the edge node's id as the address.
  */
-export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
-  return !isProxied || isFromEdgeKey
+export function isShownHere({ isFromEdgeKey, isForwarded }: Session): boolean {
+  return !isForwarded || isFromEdgeKey
 }
 
 /**

@@ -133,8 +133,8 @@ export class Session {
    */
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
-  isProxied = false
-  /** Forwarded by a proxy-only (edge) node whose credential restricts it to one ACL user's permissions. */
+  isForwarded = false
+  /** Forwarded by an edge node whose credential restricts it to one ACL user's permissions. */
   isFromEdgeKey = false
   /** The current request is a forwarded read whose reply the coordinator wants to cache. */
   isFill = false

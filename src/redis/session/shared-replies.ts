@@ -12,8 +12,8 @@ export class SharedReplies {
   readonly #replies: Buffer[] = []
 
   /** Call after the reply that begins at `start` is complete, and before it can be sent. */
-  share({ connection, isProxied, writer }: Session, start: number): void {
-    if (writer.length - start < longReplyBytesMin || isProxied || connection.isReplying) return
+  share({ connection, isForwarded, writer }: Session, start: number): void {
+    if (writer.length - start < longReplyBytesMin || isForwarded || connection.isReplying) return
     const written = writer.bytes.subarray(start, writer.length)
     let reply = this.#replies.find((known) => known.equals(written))
     if (reply === undefined) {

@@ -430,13 +430,13 @@ export class Waiters<Spec = unknown> {
 
 /** The request is copied once as a whole and once key by key. A forwarded one also keeps the frame that it came in. */
 function waiterBytes(
-  { isProxied }: Session,
+  { isForwarded }: Session,
   args: Args,
   keyCount: number,
   { condition }: WaitOptions,
 ): number {
   const requestBytes = args.requestEnd - args.requestStart
-  const forwardedBytes = isProxied ? FORWARDED_WAITER_BYTES + requestBytes : 0
+  const forwardedBytes = isForwarded ? FORWARDED_WAITER_BYTES + requestBytes : 0
   const keyBytes = WAITED_KEY_BYTES + (condition === null ? 0 : CONDITION_QUEUE_BYTES)
   return WAITER_BYTES + forwardedBytes + 2 * requestBytes + keyCount * keyBytes
 }

@@ -30,7 +30,7 @@ export interface SlowLogEntry {
 /** The fields of a session that identify the client in an entry. */
 interface SlowLogClient {
   readonly name: string
-  readonly isProxied: boolean
+  readonly isForwarded: boolean
   readonly connection: { readonly remoteAddress: string }
 }
 
@@ -71,7 +71,7 @@ export class SlowLog {
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
       args: truncateArgs(command, args),
-      address: client.isProxied ? UNKNOWN_ADDRESS : client.connection.remoteAddress,
+      address: client.isForwarded ? UNKNOWN_ADDRESS : client.connection.remoteAddress,
       clientName: client.name,
     })
     while (this.#entries.size > this.entriesMax) this.#entries.delete(this.#oldestId++)

@@ -53,7 +53,7 @@ export class Users {
   /** False until this node has received the mesh's users. */
   isKnown = true
   /**
-   * Set if this node is a proxy that authenticates with an edge key, a credential tied to this ACL user. All clients of
+   * Set if this is an edge node that authenticates with an edge key, a credential tied to this ACL user. All clients of
    * the node are limited to that user's permissions.
    */
   edgeUser: string | undefined = undefined

@@ -94,7 +94,7 @@ export class MemberMessages {
   }
 
   poll(view: MemberView, nowMs: number): void {
-    if (!view.isReady) return this.#pollWhileNotReady(view, nowMs)
+    if (!view.hasCaughtUp) return this.#pollWhileNotReady(view, nowMs)
     if (this.#isMember !== true) this.#onReady(view, nowMs)
     const present = new Set<string>()
     for (const node of view.others) {

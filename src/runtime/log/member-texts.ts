@@ -25,7 +25,7 @@ export interface SeenNode {
 /** The mesh at one moment, as this node sees it: its members, and which keys can be read and written. */
 export interface MemberView {
   /** This node is a member and has caught up. */
-  readonly isReady: boolean
+  readonly hasCaughtUp: boolean
   /** What this node adds to the count of members: 0 if it is an edge node. */
   readonly selfCount: number
   /** The other members, and the nodes that are joining. */

@@ -1,18 +1,18 @@
 /**
- * Group commit: decides when to send the accumulated writes as one batch.
+ * Group commit: decides when to send the accumulated writes as one batch. Raft decides later when that is committed.
  *
- * However few writes it has, a commit costs a frame for every owner, plus an fsync if they use disks. Clients that got
+ * However few writes it has, a flush costs a frame for every owner, plus an fsync if they use disks. Clients that got
  * their replies together send their next requests at slightly different times, so the first event loop iteration sees
- * only some of them. The commit is therefore delayed as long as each iteration adds writes, up to a limit. It never
+ * only some of them. The flush is therefore delayed as long as each iteration adds writes, up to a limit. It never
  * sleeps: an isolated write is delayed by one empty iteration.
  *
  * To all other components, the iterations of one group look like a single long iteration.
  */
 
 export interface GroupCommitPorts {
-  /** Increases with each write. 0 if no write is waiting for a commit. */
+  /** Increases with each write. 0 if no write is waiting for a flush. */
   writeCount(): number
-  commit(): void
+  flush(): void
   /** Calls `run` at the end of this event loop iteration, or of the next one if this one is already ending. */
   soon(run: () => void): void
   monotonicMs(): number
@@ -31,7 +31,7 @@ export class GroupCommit {
     this.#ports = ports
   }
 
-  /** Schedules a commit. */
+  /** Schedules a flush. */
   readonly wake = (): void => {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -42,7 +42,7 @@ export class GroupCommit {
     if (this.#shouldWait()) return this.#ports.soon(this.#onIterationEnd)
     this.#isScheduled = false
     this.#writeCount = 0
-    this.#ports.commit()
+    this.#ports.flush()
   }
 
   #shouldWait(): boolean {

@@ -67,7 +67,7 @@ export function shardFaultsOf({ replication }: MeshNode): string[] {
 }
 
 export function describeShards(mesh: MeshNode): string {
-  const readiness = `${mesh.isReady ? 'ready' : 'not ready'} of ${mesh.placement.members.length}`
+  const readiness = `${mesh.hasCaughtUp ? 'ready' : 'not ready'} of ${mesh.placement.members.length}`
   const shards = mesh.replication.host.shards.all.map((shard) => describeShard(mesh, shard))
   return shards.length > 1
     ? [readiness, ...shards].join('\n    ')

@@ -350,7 +350,7 @@ export class DataMesh {
       const isWaitingToMerge = phase === 'switching-to-single-primary' && isMergeBlocked(mesh)
       const isSwitching = mode !== phase && !isWaitingToMerge
       if (isSwitching || mesh.peerStatuses.isLocalSlow) return false
-      if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
+      if (!mesh.hasCaughtUp || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
       // A standby is ready before gossip has admitted it.
       if (!mesh.members.isUp) return false
@@ -451,7 +451,7 @@ function haveSameDigest(a: DataNode, b: DataNode, slot: number): boolean {
 }
 
 function isRecovered({ mesh }: DataNode): boolean {
-  return mesh.isReady && mesh.replication.missingCount === 0
+  return mesh.hasCaughtUp && mesh.replication.missingCount === 0
 }
 
 function faultsOf({ faults, mesh, name }: DataNode): unknown[] {

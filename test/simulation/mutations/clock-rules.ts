@@ -12,7 +12,7 @@ export const CLOCK_RULES = {
     space.hlc.follow = () => follow(mesh.clock.wallMs())
     const applyRead = replay.applyRead.bind(replay)
     replay.applyRead = (nowMs) =>
-      wallMsOf(replay.version) > nowMs + 120_000 && mesh.isReady ? 'broken' : applyRead(nowMs)
+      wallMsOf(replay.version) > nowMs + 120_000 && mesh.hasCaughtUp ? 'broken' : applyRead(nowMs)
   },
   /** Every owner expires keys according to its own clock. */
   'replicas-expire-by-primary'({ node }) {

@@ -77,7 +77,7 @@ export function runJoin(seed: number): ProgressReport {
   // In single-primary mode, a joining node would get no slots.
   const run = new ProgressRun(seed, 'sharded')
   const { mesh } = run
-  const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
+  const isReady = ({ mesh }: DataNode): boolean => mesh.hasCaughtUp && mesh.placement.members.length === SIZE
   run.await('all nodes are ready', () => mesh.up.every(isReady), 1)
   const workloads = Object.values(HOT_KEY_WORKLOADS)
   const primaries = (): (string | undefined)[] =>

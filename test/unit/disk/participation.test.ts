@@ -26,7 +26,7 @@ function decide(
       selfId,
       lists: lists.map((list) => [...list]),
       isReachable: (id) => states[Number(id)] !== 'dead',
-      isReady: (id) => states[Number(id)] === 'ok',
+      hasCaughtUp: (id) => states[Number(id)] === 'ok',
       conditionOf: (id) => DISK_CONDITIONS.find((condition) => condition === states[Number(id)]) ?? 'ok',
     },
     current,

@@ -23,9 +23,9 @@ export const NO_PRIMARY = 3
 const NO_PEERS: readonly string[] = []
 
 export interface MemberLiveness {
-  /** Alive, ready, and linked or at least not refused: the node is fit to be a primary. */
+  /** Alive, caught up, and linked or at least not refused: the node is fit to be a primary. */
   mayBePrimary(id: string): boolean
-  /** Alive, though perhaps not ready: the node stores what it is sent. */
+  /** Alive, though perhaps not caught up: the node stores what it is sent. */
   mayHold(id: string): boolean
   /** The node stores nothing for now, because its disk is bad (disk/disk-failover.ts). */
   isWithdrawn?(id: string): boolean
@@ -213,7 +213,7 @@ export class SlotRoles {
     return this.#liveness.isWithdrawn?.(id) === true && this.#liveness.mayHold(id)
   }
 
-  /** Is the node with this id believed alive and ready to serve slots? */
+  /** Is the node with this id believed alive and caught up? */
   mayBePrimary(id: string): boolean {
     return this.#liveness.mayBePrimary(id)
   }

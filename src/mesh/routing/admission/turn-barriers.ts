@@ -205,8 +205,8 @@ export class TurnBarriers {
  * Whether the request that has just run may have had effects outside the log. The transaction of a local client may have changed
  * its session or this node, for example with SELECT.
  */
-function isIrreversible({ budget, spec }: Call, { isProxied, writeLevel }: Session): boolean {
-  if (spec.name === 'exec') return !isProxied || writeLevel === 'one' || budget.hasChangedCatalog
+function isIrreversible({ budget, spec }: Call, { isForwarded, writeLevel }: Session): boolean {
+  if (spec.name === 'exec') return !isForwarded || writeLevel === 'one' || budget.hasChangedCatalog
   return spec.script !== undefined && writeLevel === 'one'
 }
 

@@ -127,7 +127,7 @@ export class BlockingRequests {
 
   #restart({ args, deadlineMs, spec, session }: DetachedWaiter<CommandSpec>): void {
     const { clock, run } = this.#deps
-    if (!session.isProxied) {
+    if (!session.isForwarded) {
       this.#keys.read(spec, args)
       const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
       return this.remote.begin(session, spec, args, this.#keys.slots, leftMs)

@@ -254,7 +254,7 @@ export class ForwardProtocol {
   }
 
   /**
-   * Returns the ACL user for a peer's requests. A forwarding-only (edge) node that authenticated with a restricted
+   * Returns the ACL user for a peer's requests. An edge node that authenticated with a restricted
    * credential (edge key) gets that credential's user. All other peers authorize their own clients.
    */
   userOf(peerId: string): User {
@@ -296,7 +296,7 @@ export class ForwardProtocol {
     )
       return
     this.host.onTurnStart()
-    if (session.isProxied) this.#onRequest(session, args)
+    if (session.isForwarded) this.#onRequest(session, args)
     else this.#dispatch(session, args)
     this.host.onTurnEnd(session)
     this.#listeners.onTurnEnd(session)

@@ -1,8 +1,9 @@
 /**
- * Runs the requests of one forwarded frame in order and sends all replies together.
+ * The primary's side of forwarding: runs the requests of one forwarded frame in order and sends all replies together.
  *
  * This object acts as the client connection of its session. A request that has to wait blocks those behind it. Once all
- * have run, the replies are sent: immediately if nothing was written, otherwise after enough owners have acknowledged.
+ * have run, the replies are sent. That happens at once if nothing was written, or if the coordinator's own copy completes the
+ * quorum (early-replies.ts). Otherwise they wait until enough owners have acknowledged.
  * Replies to writes that fail to commit are replaced with errors. Errors that make the coordinator retry a request are
  * specially marked, and are called signals.
  */
@@ -197,7 +198,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#respond = respond
     this.session = new Session(0, new ReplyWriter(host.slabs), this, nowMs)
     this.session.isAuthenticated = true
-    this.session.isProxied = true
+    this.session.isForwarded = true
     this.#user = this.session.user
   }
 

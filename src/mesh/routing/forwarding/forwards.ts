@@ -1,17 +1,18 @@
 /**
- * Forwards requests to the primary of their keys. All requests for one node from one event loop iteration share a
- * frame. Each request has a placeholder for its reply in the client's connection.
+ * The coordinator's side of forwarding: sends requests to the primary of their keys. All requests for one node from one event loop
+ * iteration share a frame. Each request has a placeholder for its reply in the client's connection.
  *
- * A node that is not the primary refuses the requests without running them. They are rerouted in order, a limited
- * number of times (client-order.ts). If no reply arrives, a write may have run, and the client is notified of the
- * unknown outcome once the write can no longer start: each frame carries a permit, a deadline and fencing token for its
- * writes (fencing.ts). A read is rerouted, but it may be what crashed its primary. It is therefore retried on at most
- * one other node, only if it is small, and with a failover flag. For flagged requests, that node runs only simple reads
- * (router.ts) and limits the reply size (reply-limit.ts).
+ * A node that is not the primary refuses the requests without running them. They are rerouted in order, a limited number of
+ * times (client-order.ts).
  *
- * In single-primary mode, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every
- * client library handles that, whereas an unfamiliar error kills a Celery worker. Usually it does not come to that,
- * because the log tells what has become of the write (resolver.ts).
+ * If no reply arrives, a write may have run. Each frame carries a permit, with a deadline and a fencing token, after which its writes
+ * can no longer start (fencing.ts). The receipts in the log then usually tell what has become of the write (resolver.ts). If they do
+ * not, the client learns that the outcome is unknown. In single-primary mode its connection is closed, as a crashed Redis would do.
+ * Every client library handles that, whereas an unfamiliar error kills a Celery worker.
+ *
+ * A read without a reply is rerouted, but it may be what crashed its primary. It is therefore retried on at most one other node,
+ * only if it is small, and with a failover flag. For flagged requests, that node runs only simple reads (router.ts) and limits
+ * the reply size (reply-limit.ts).
  */
 
 import { type Args, ObjectPool } from '../../../../resp/index.ts'

@@ -158,7 +158,7 @@ export class Parking {
 
   /** If the current request would overtake a parked frame, returns the slot on which it must be parked too. */
   slotOfEarlierFrame(session: Session): number | undefined {
-    if (!session.isProxied || this.count === 0) return undefined
+    if (!session.isForwarded || this.count === 0) return undefined
     const predecessor = this.#frames.predecessorOf(session)
     const slot = predecessor && this.#bySession.get(predecessor)?.slot
     return slot !== undefined && slot >= 0 ? slot : undefined
@@ -339,7 +339,7 @@ export function tryAwaitPrimary(
   slot: number,
   refusal: string,
 ): boolean {
-  return roles.isInTransition && !session.isProxied && parking.park(session, args, slot, refusal)
+  return roles.isInTransition && !session.isForwarded && parking.park(session, args, slot, refusal)
 }
 
 /** For a slot that has no working primary now: parks the request, lets its coordinator route it again, or refuses it. */
@@ -351,7 +351,7 @@ export function awaitPrimaryOrRefuse(
   refusal: string,
 ): false {
   if (tryAwaitPrimary(deps, session, args, slot, refusal)) return false
-  return refuseOrSignal(session, deps.roles.isInTransition && session.isProxied ? NOT_PRIMARY : refusal)
+  return refuseOrSignal(session, deps.roles.isInTransition && session.isForwarded ? NOT_PRIMARY : refusal)
 }
 
 /**

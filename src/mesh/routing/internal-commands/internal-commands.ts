@@ -117,7 +117,7 @@ export class InternalCommands {
   /** Handles the request and returns true if it is an internal command. */
   tryHandle(session: Session, args: Args): boolean {
     // Fast check for the dash of the MESH- prefix, which no client command has.
-    if (!session.isProxied || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
+    if (!session.isForwarded || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
     return this.#run(session, args)
   }
 
@@ -176,7 +176,7 @@ export class InternalCommands {
     const { logWriter, dispatch, fencing, parking, roles, settings } = this.#deps
     logWriter.requestSlot = slots[0] ?? -1
     const permit = writePermitOf(session)
-    if (session.isProxied && dispatch.holdIfPaused(session, args, isWrite, this.#resume)) return 'parked'
+    if (session.isForwarded && dispatch.holdIfPaused(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
       return parking.park(session, args, POSTPONED) ? 'parked' : TOO_MANY_WAITING
     for (const slot of slots) {
@@ -217,7 +217,7 @@ export class InternalCommands {
   checkExecAdmission(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
     const { parking, roles } = this.#deps
     const { catalogCommand, followsWrites, hasUndeclaredKeys } = this.queued
-    const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
+    const mayOvertake = followsWrites && session.isForwarded && roles.roles[0] !== SERVING
     const needsAll = (hasUndeclaredKeys || mayOvertake) && isSinglePrimary(roles)
     const needed = needsAll ? [Math.max(0, roles.pendingSlot)] : slots
     const { flags, commands: specs } = session.transaction!

@@ -200,7 +200,7 @@ export class ReplyCache {
 
   /** A stale reply must not decide a transaction. */
   isBypassed(session: Session): boolean {
-    if (session.isProxied || session.readLevel !== 'one' || session.replyMode !== 'on') return true
+    if (session.isForwarded || session.readLevel !== 'one' || session.replyMode !== 'on') return true
     if (this.#deps.settings.redirects && !session.isHttp) return true
     return session.watches !== null || session.isInspecting
   }
@@ -292,7 +292,7 @@ export class ReplyCache {
 
   /** Called for a request that is forwarded although it was not admitted. */
   onNotAdmitted(session: Session, spec: CommandSpec, args: Args): void {
-    if ((spec.flags & READONLY) === 0 || session.isProxied || session.isInspecting) return
+    if ((spec.flags & READONLY) === 0 || session.isForwarded || session.isInspecting) return
     spec.keysOf(this.#deps.call, args, this.#keyPositions)
     const [keyAt] = this.#keyPositions
     if (keyAt === undefined) return

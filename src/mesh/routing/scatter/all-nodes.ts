@@ -44,11 +44,11 @@ export class AllNodes {
     if (gather === 'cursor' && !(cursor < SLOT_COUNT * CURSORS_PER_SLOT)) return true
     const { roles, selfId } = this.#deps
     const isOnlyPrimary = roles.hasAllPrimaries && roles.primaryIds.every((id) => id === selfId)
-    if (gather === 'cursor' && (isOnlyPrimary || session.isProxied))
+    if (gather === 'cursor' && (isOnlyPrimary || session.isForwarded))
       return this.#routeScan(session, args, cursor)
     if (isOnlyPrimary && roles.shards.length === 1) return this.#routeAllSlots(session, args)
     // A coordinator sends these commands only inside of a request for a shard.
-    if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
+    if (session.isForwarded) return refuseOrSignal(session, NOT_PRIMARY)
     if (gather === 'cursor') this.#scan(session, args, cursor)
     else if (!roles.hasAllPrimaries)
       awaitPrimaryOrRefuse(this.#deps, session, args, this.#slotWithoutPrimary, NOT_SERVED)

@@ -61,7 +61,7 @@ export class Transactions {
     const { call, roles, settings } = this.#deps
     const keys = this.#keys
     const queued = this.#queued
-    if (session.isProxied || spec.changesSubscriptions) return undefined
+    if (session.isForwarded || spec.changesSubscriptions) return undefined
     const isSharded = !isSinglePrimary(roles)
     const transaction = session.transaction!
     if (spec.crossNode === 'all-nodes')
@@ -93,7 +93,7 @@ export class Transactions {
     const remote = this.#remote
     const queued = this.#queued
     const { transaction } = session
-    if (transaction === null || transaction.hasError || session.isProxied) return true
+    if (transaction === null || transaction.hasError || session.isForwarded) return true
     if (node.watches.isTouched(session)) return true
     queued.read(transaction, roles)
     const { slots } = queued
@@ -135,7 +135,7 @@ export class Transactions {
   routeWatch(session: Session, spec: CommandSpec, args: Args): boolean {
     const { node, roles } = this.#deps
     const keys = this.#keys
-    if (session.transaction !== null || session.isProxied) return true
+    if (session.transaction !== null || session.isForwarded) return true
     keys.read(spec, args)
     if (keys.slots.every((slot) => roles.roles[slot] === SERVING)) return true
     const unserved = keys.slots.find((slot) => roles.primaryId(slot) === undefined)

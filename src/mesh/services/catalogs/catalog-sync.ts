@@ -44,7 +44,7 @@ export interface CatalogSyncPorts {
   filterForPeer?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
   /**
    * Authorizes a change from a peer authenticated with an edge key, the restricted credential of an edge
-   * (forwarding-only) node. If omitted, all such changes are denied.
+   * node. If omitted, all such changes are denied.
    */
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }

@@ -10,7 +10,7 @@
  *   1. If the configured value differs from the record, the node ignores this override from now on. Removing the
  *      directive from the configuration is a change too. A new CONFIG SET has a new version, and wins again.
  *   2. A node also ignores the override if another node has changed to the value that this node has configured. That
- *      covers nodes which have no record of the old configuration: new members and forwarding-only nodes. It does not
+ *      covers nodes which have no record of the old configuration: new members and edge nodes. It does not
  *      apply to a node that was already running with that value when the override was set.
  *   3. A configuration that has changed to the value of the override (CONFIG REWRITE) supersedes nothing.
  * The override stays in the catalog. A node that still runs with the old configuration must not fall back to that.

@@ -90,9 +90,11 @@ export class OrderedChanges implements CatalogOrder {
       : NO_PRIMARY
   }
 
-  isEdgeKey({ connection, isProxied }: Session): boolean {
+  isEdgeKey({ connection, isForwarded }: Session): boolean {
     const { pool, settings } = this.#deps
-    return isProxied && connection.remoteAddress !== settings.id && !pool.isTrusted(connection.remoteAddress)
+    return (
+      isForwarded && connection.remoteAddress !== settings.id && !pool.isTrusted(connection.remoteAddress)
+    )
   }
 
   change({ apply, catalog, mayWait, name, onAcknowledged, request, session }: CatalogChange): void {
@@ -100,7 +102,7 @@ export class OrderedChanges implements CatalogOrder {
     if (catalog === node.users.catalog && settings.edgeUser !== undefined)
       return session.writer.error(edgeKeyError(name))
     // The router has taken a transaction to the primary already.
-    if (session.isProxied || !mayWait || this.#isAlone) return this.changeHere(session, catalog, apply)
+    if (session.isForwarded || !mayWait || this.#isAlone) return this.changeHere(session, catalog, apply)
     const copy = [request[0], Buffer.from(request[1])] as const
     const clientFlags = clientFlagsOf(session)
     catalogs.whenPossible({ session, name, mayWait, obstacle: () => this.obstacle }, (reply) =>

@@ -7,7 +7,7 @@ import type { Call } from '../call.ts'
 /** `start` must call `done` once, possibly synchronously, with an error reply or with undefined for OK. */
 export function replyWhenDone(call: Call, start: (done: (error: string | undefined) => void) => void): void {
   const { reply, session } = call
-  if (!call.mayBlock || session.isProxied)
+  if (!call.mayBlock || session.isForwarded)
     return reply.error(
       'ERR this command waits for other nodes, so it cannot be part of a transaction or script',
     )

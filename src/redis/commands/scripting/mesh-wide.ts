@@ -13,7 +13,7 @@ const UNKILLABLE =
 
 /** Inside a transaction a reply cannot wait for other nodes. */
 function pendingReply({ mayBlock, session }: Call, start: number): PendingReply | null {
-  return mayBlock && !session.isProxied ? { session, start } : null
+  return mayBlock && !session.isForwarded ? { session, start } : null
 }
 
 /** Replies with `name`, or OK, once the other nodes have received the changes. */

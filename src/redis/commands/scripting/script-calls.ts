@@ -47,7 +47,7 @@ export class ScriptCalls implements ScriptScope {
     if (session.readLevel !== caller.readLevel) session.readLevel = caller.readLevel
     if (session.writeLevel !== caller.writeLevel) session.writeLevel = caller.writeLevel
     session.isReadonly = caller.isReadonly
-    session.isProxied = caller.isProxied
+    session.isForwarded = caller.isForwarded
     this.flags = flags
     this.slot = slot
     this.hasWritten = false
@@ -88,7 +88,7 @@ export class ScriptCalls implements ScriptScope {
     // Scripts must not let a peer administer this node, or let an HTTP client bypass its token's restrictions.
     if (
       (flags & NOSCRIPT) !== 0 ||
-      ((flags & ADMIN) !== 0 && (this.#session.isProxied || this.#session.caller!.isHttp))
+      ((flags & ADMIN) !== 0 && (this.#session.isForwarded || this.#session.caller!.isHttp))
     ) {
       return 'ERR This Redis command is not allowed from script'
     }
@@ -114,7 +114,7 @@ export class ScriptCalls implements ScriptScope {
   }
 
   #refuse(error: string): void {
-    if (!this.#session.isProxied) this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
+    if (!this.#session.isForwarded) this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
     this.replies.error(error)
   }
 

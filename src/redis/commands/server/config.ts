@@ -41,7 +41,7 @@ function set(call: Call): void {
   const pairs = subcommandArgs(call)
   const isLocal = isLocalSession(session)
   if (node.directivePeers !== null && replicatedDirectivesOf(pairs).length > 0)
-    return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isProxied)
+    return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isForwarded)
   const refusal = node.config.setMany(pairs, isLocal)
   if (refusal !== undefined) return call.reply.error(`ERR ${refusal}`)
   if (replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass'))

@@ -176,7 +176,7 @@ function noop(): void {}
 function purge({ mayBlock, node, reply, session, space }: Call): void {
   dropEmptySegments(space)
   emptyLargePool()
-  if (!mayBlock || session.isProxied) {
+  if (!mayBlock || session.isForwarded) {
     node.ports.collectGarbage(noop)
     return reply.ok()
   }

@@ -62,7 +62,7 @@ function waitForSync(call: Call): void {
   if (!(replicaCount >= 0)) return reply.error('ERR value is out of range, must be positive')
   if (!checkTimeout(call, timeoutMs)) return
   if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0) reply.error(NO_DISK_ERROR)
-  else if (!call.mayBlock || session.isProxied || (disk === null && replicas === null)) {
+  else if (!call.mayBlock || session.isForwarded || (disk === null && replicas === null)) {
     let isSynced = false
     if (disk?.isWithdrawn === false) disk.whenSynced(() => (isSynced = true))
     reply.array(2)

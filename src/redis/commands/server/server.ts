@@ -60,7 +60,7 @@ function wait(call: Call): void {
   if (Number.isNaN(replicaCount)) return reply.error(NOT_AN_INTEGER)
   if (!checkTimeout(call, timeoutMs)) return
   if (node.replicas === null) reply.integer(0)
-  else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, replicaCount, timeoutMs)
+  else if (call.mayBlock && !session.isForwarded) node.replicas.wait(session, replicaCount, timeoutMs)
   else reply.integer(node.replicas.countNow())
 }
 

@@ -53,7 +53,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     mesh.world.runFor(15_000)
     // The memory ceiling plus the frames that were in flight.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
-    assert.deepEqual([small.isReady, warnings.length, replication.isTooSmall], [false, 1, true])
+    assert.deepEqual([small.hasCaughtUp, warnings.length, replication.isTooSmall], [false, 1, true])
     assert.match(warnings[0]!, /maxmemory\D+2097152.*(needed|used)\D+\d{7}/)
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))

@@ -107,7 +107,7 @@ export const REPLY_CACHE_RULES = {
     cacheOf(node).variantOf = (_session, spec) => variantOf(spec.number, 0, 2)
   },
   'sessions-bypass'(node) {
-    cacheOf(node).isBypassed = ({ isProxied }) => isProxied
+    cacheOf(node).isBypassed = ({ isForwarded }) => isForwarded
   },
   'user-changes-reach-caches'(node) {
     subscribersOf(node).peerIds = () => []

@@ -87,11 +87,11 @@ test('with rebalance disabled, a joining node gets no slots until it is enabled,
   mesh.world.runFor(30_000)
   const joined = mesh.nodes[number]!
   assert.equal(joined.mesh.placement.members.length, 4, 'it is a member')
-  assert.equal(joined.mesh.isReady, false)
+  assert.equal(joined.mesh.hasCaughtUp, false)
   assert.ok(joined.mesh.replication.missingCount > 0)
   request(mesh, 'GET', 'reader')
   request(mesh, 'SET', 'writer')
   set(mesh, 'rebalance', 'yes')
   awaits(mesh, () => mesh.isStable && joined.mesh.replication.missingCount === 0, 60_000)
-  assert.equal(joined.mesh.isReady, true)
+  assert.equal(joined.mesh.hasCaughtUp, true)
 })

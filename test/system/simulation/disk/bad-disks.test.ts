@@ -91,7 +91,7 @@ test('nothing accumulates while a disk stays hung, and the node catches up witho
   assert.deepEqual(sizes(), before)
   assert.deepEqual([replication.logWriter.waitingCount, fixture.failures], [0, []])
   fixture.recover()
-  runUntil(fixture.mesh, 'the node is ready', () => fixture.mesh.nodes[victim]!.mesh.isReady, 1)
+  runUntil(fixture.mesh, 'the node is ready', () => fixture.mesh.nodes[victim]!.mesh.hasCaughtUp, 1)
   assert.deepEqual(fixture.mesh.slotsThatDiffer(), [])
 })
 

@@ -50,7 +50,7 @@ function crashWhileLagging(
 
 /** A mesh serves long before gossip has formed its member list again. */
 function assertResumes({ mesh }: DiskFixture): void {
-  const hasResumed = (): boolean => mesh.up.every((node) => node.mesh.isReady)
+  const hasResumed = (): boolean => mesh.up.every((node) => node.mesh.hasCaughtUp)
   assert.ok(mesh.world.runUntil(hasResumed, RESUME_MS, 100), mesh.describe())
 }
 
@@ -273,7 +273,7 @@ test('new owners that lost power before they stored the membership do not keep t
   scenario.start([1, 2, ...added])
   scenario.runFor(5000)
   assert.deepEqual(['GET a', 'SET a new'].map(scenario.at(1).call), ['"old"', '+OK'])
-  runUntil(mesh, 'all are ready', () => mesh.up.every((node) => node.mesh.isReady))
+  runUntil(mesh, 'all are ready', () => mesh.up.every((node) => node.mesh.hasCaughtUp))
 })
 
 /** Drains the nodes at once. Their disks hang from the start, or from the moment that they announce it. */

@@ -174,7 +174,7 @@ test('the disks of replaced nodes do not serve without a majority of the latest 
   const { mesh } = scenario
   scenario.call('SET changed old', 'SET removed old', 'WAIT 2 0')
   const haveMembers = (count: number) => () =>
-    mesh.up.every((node) => node.mesh.members.agreed.size === count && node.mesh.isReady)
+    mesh.up.every((node) => node.mesh.members.agreed.size === count && node.mesh.hasCaughtUp)
   for (const number of [0, 1]) {
     scenario.losePower([number])
     runUntil(mesh, 'the node is removed', haveMembers(2))

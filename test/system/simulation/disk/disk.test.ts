@@ -115,7 +115,7 @@ test('with everysec the mesh waits for a machine, errors name it, and forget pro
   )
   assert.match(scenario.at(1).call('SET a 2'), /LOADING/)
   for (const { node } of scenario.mesh.up) node.state.mesh.forget(id)
-  runUntil(scenario.mesh, 'both are ready', () => scenario.mesh.up.every(({ mesh }) => mesh.isReady))
+  runUntil(scenario.mesh, 'both are ready', () => scenario.mesh.up.every(({ mesh }) => mesh.hasCaughtUp))
   assert.match(scenario.at(0).call('INCR a'), /2/)
 })
 

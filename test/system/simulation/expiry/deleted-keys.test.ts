@@ -119,7 +119,7 @@ test('a value overwritten by one that expired is not resurrected, even if every 
   const others = [0, 1, 3].map((number) => () => mesh.nodes[number]!.mesh)
   const areWhole = (): boolean =>
     others.every(
-      (node) => node().isReady && node().placement.members.length === 3 && node().replication.isSettled,
+      (node) => node().hasCaughtUp && node().placement.members.length === 3 && node().replication.isSettled,
     )
   runUntil(mesh, 'node 3 has joined', areWhole)
   assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')

@@ -52,7 +52,7 @@ test('a sync ends at full load and with frequent link resets, and sends a hot li
   const pusher = scene.connect(primary)
   scene.restart(replica)
   let resetCount = 0
-  for (let round = 1; !scene.nodeAt(replica).mesh.isReady; round++) {
+  for (let round = 1; !scene.nodeAt(replica).mesh.hasCaughtUp; round++) {
     assert.ok(round < 20_000, 'the sync does not end')
     assert.equal(pusher.call('RPUSH list y'), `:${5000 + round}`)
     if (round % 100 !== 0 || scene.countersAt(replica).keysReceived === 0) continue

@@ -495,7 +495,7 @@ test('a switch to single-primary mode ends although a future standby stopped bei
     'the standby has lost its last vote',
     () => members.ownsNoSlots && !replication.localCopies.isVoter,
   )
-  members.becomeUnready()
+  members.markBehind()
   scene.runFor(500)
   faults.heal()
   scene.runUntil('all nodes are ready in single-primary mode', () =>

@@ -5,7 +5,7 @@ import test from 'node:test'
 import type { MemberRecord } from '../../../../gossip/index.ts'
 import { encodeNodeMeta, PeerStatuses } from '../../../../src/mesh/membership/peer-status.ts'
 
-const NODE_META = { clientPort: 6379, httpPort: 8379, isReady: true, host: 'b', name: 'b' }
+const NODE_META = { clientPort: 6379, httpPort: 8379, hasCaughtUp: true, host: 'b', name: 'b' }
 
 function recordOf(generation: number): MemberRecord {
   const record = {

@@ -12,7 +12,7 @@ import { Channels } from '../../../../src/redis/session/channels.ts'
 const SELF = 'a'.repeat(40)
 const PEER = 'b'.repeat(40)
 const TICK_MS = 50
-const meta = encodeNodeMeta({ clientPort: 1, httpPort: 2, isReady: true, host: 'h', name: 'node-b' })
+const meta = encodeNodeMeta({ clientPort: 1, httpPort: 2, hasCaughtUp: true, host: 'h', name: 'node-b' })
 const record = { id: PEER, generation: 7, incarnation: 0, address: 'h:1', roles: [], meta }
 const member = { id: PEER, generation: 7, address: 'h:1', roles: [], status: 'up' as const, upNumber: 2 }
 

@@ -76,7 +76,7 @@ test('cluster-announce-ip and its ports take precedence over advertise for clien
 })
 
 test('nodes exchange these addresses in a short form', () => {
-  const nodeMeta = { clientPort: 7001, httpPort: 9000, isReady: true, host: '10.0.0.1', name: 'node-1' }
+  const nodeMeta = { clientPort: 7001, httpPort: 9000, hasCaughtUp: true, host: '10.0.0.1', name: 'node-1' }
   assert.equal(String(encodeNodeMeta(nodeMeta)), '[1,7001,9000,1,"10.0.0.1","node-1",""]')
   const full = {
     ...nodeMeta,

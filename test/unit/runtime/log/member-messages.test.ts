@@ -12,7 +12,7 @@ const STEP_MS = 250
 
 class World {
   readonly nodes = new Map<string, SeenNode>()
-  isReady = true
+  hasCaughtUp = true
   lostShare = 0
   missingCount = 1
   isSettled = true
@@ -59,11 +59,11 @@ class World {
   }
 
   get #sight(): MemberView {
-    const { isReady, isSettled, keysReceived, keysSent, lostShare, missingCount, servers } = this
+    const { hasCaughtUp, isSettled, keysReceived, keysSent, lostShare, missingCount, servers } = this
     const others = [...this.nodes.values()]
     return {
       selfCount: 1,
-      isReady,
+      hasCaughtUp,
       isSettled,
       others,
       lostShare,
@@ -214,7 +214,7 @@ test('keys that cannot be served are logged even if no node is absent', () => {
 
 test('a node that was evicted logs its return, and not its view of other nodes meanwhile', () => {
   const world = new World('node-1', 'node-2')
-  world.isReady = false
+  world.hasCaughtUp = false
   world.nodes.clear()
   world.pass(10_000)
   assert.deepEqual(world.heard(), [
@@ -223,7 +223,7 @@ test('a node that was evicted logs its return, and not its view of other nodes m
   world.set('ready', 'node-1', 'node-2')
   world.pass(500)
   world.keysReceived = 1
-  world.isReady = true
+  world.hasCaughtUp = true
   world.pass(5000)
   assert.deepEqual(world.heard(), [
     'warning: this node has reconnected to node-1 and node-2 after 11 s: it fetched 1 key in 0.5 s',

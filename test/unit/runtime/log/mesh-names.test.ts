@@ -28,7 +28,7 @@ function harness(): { readonly names: NodeNames; readonly peerStatuses: PeerStat
 }
 
 function recordOf(id: string, name: string): MemberRecord {
-  const nodeMeta = { clientPort: 6379, httpPort: 8379, isReady: true, host: '10.0.0.2', name }
+  const nodeMeta = { clientPort: 6379, httpPort: 8379, hasCaughtUp: true, host: '10.0.0.2', name }
   return {
     id,
     generation: 1,

@@ -12,7 +12,7 @@ function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
   let [written, committed, nowMs] = [0, 0, 0]
   const { wake } = new GroupCommit({
     writeCount: () => (written > committed ? written : 0),
-    commit: () => {
+    flush: () => {
       commits.push(written - committed)
       committed = written
     },
