@@ -262,9 +262,9 @@ export class MeshMembers {
     return !isShardedEpoch(this.epoch) || this.placementMode === 'single-primary'
   }
 
-  /** The nodes that would own the slots in single-primary mode. */
-  get singlePrimaryOwnerIds(): readonly string[] {
-    return this.#placementOf(true).members
+  /** The placement that the present members would have in that mode. */
+  placementIn(mode: PlacementMode): Placement {
+    return this.#placementOf(mode === 'single-primary')
   }
 
   /** The preferred primary, as long as the process that it names is a member. */

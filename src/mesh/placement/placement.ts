@@ -82,6 +82,12 @@ export class Placement {
     return this.copies === 0 ? -1 : this.owners[slot * this.copies]!
   }
 
+  /** The number of slots that the node owns. */
+  slotCountOf(id: string): number {
+    const member = this.numberOf(id)
+    return this.owners.reduce((count, owner) => (owner === member ? count + 1 : count), 0)
+  }
+
   /** 0 for the primary, -1 for a member that does not own the slot. */
   rankOf(slot: number, member: number): number {
     const start = slot * this.copies

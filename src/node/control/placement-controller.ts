@@ -19,11 +19,7 @@ import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { NamedNode, PlacementStatus } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
-import {
-  placementText,
-  SWITCH_WARNINGS,
-  tooLargeForSinglePrimary,
-} from '../../runtime/log/placement-messages.ts'
+import { placementText, SWITCH_WARNINGS, tooLargeForPlacement } from '../../runtime/log/placement-messages.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
 
@@ -77,39 +73,45 @@ export class PlacementController {
    * synchronously.
    */
   request(mode: PlacementMode, done: (refusal: string | undefined) => void): void {
-    const { eventLog, management, node, readiness, roles } = this.#deps
+    const { eventLog, management, members, node, readiness, roles } = this.#deps
     const applyMode = (): void => {
-      const isChange = mode !== this.#deps.members.placementMode
+      const isChange = mode !== members.placementMode
       if (!this.setMode(mode)) return done(NOT_A_MEMBER)
       if (isChange) eventLog.report('warning', 'placement', SWITCH_WARNINGS[mode])
       done(undefined)
     }
     if (!readiness.isReady) return done('this node is not ready: see hypercache status')
-    if (mode !== 'single-primary' || roles.isSinglePrimary) return applyMode()
-    const members = node.mesh.nodes().filter(({ weight }) => weight > 0)
-    management.requestAll(members, 'report', {}, (replies) => {
-      const refusal = this.#checkConsolidation(members, replies)
+    if (roles.isSinglePrimary === (mode === 'single-primary')) return applyMode()
+    const dataNodes = node.mesh.nodes().filter(({ weight }) => weight > 0)
+    management.requestAll(dataNodes, 'report', {}, (replies) => {
+      const refusal = this.#checkMemory(mode, dataNodes, replies)
       if (refusal === undefined) applyMode()
       else done(refusal)
     })
   }
 
-  /** Checks that each future owner has enough memory for all keys. Returns an error message if not. */
-  #checkConsolidation(nodes: readonly NamedNode[], replies: Replies<'report'>): string | undefined {
+  /** Checks that each node that gains slots has enough memory for them. Returns an error message if not. */
+  #checkMemory(
+    mode: PlacementMode,
+    nodes: readonly NamedNode[],
+    replies: Replies<'report'>,
+  ): string | undefined {
     const { members } = this.#deps
     const reports = nodes.map(({ id, name }) => ({ id, name, stats: outputOf(replies.get(id))?.stats }))
     const unresponsive = reports.find(({ stats }) => stats === undefined)
-    if (unresponsive !== undefined) return `${unresponsive.name} does not respond: wait until the mesh is ok`
-    const bytes = reports.reduce((sum, { stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
-    const ownerIds = members.singlePrimaryOwnerIds
-    const undersized = reports.filter(
-      ({ stats, id }) => ownerIds.includes(id) && stats!.maxBytes > 0 && stats!.maxBytes < bytes,
-    )
-    if (undersized.length === 0) return undefined
-    return tooLargeForSinglePrimary(
-      bytes,
-      undersized.map(({ stats, name }) => ({ name, missingBytes: bytes - stats!.maxBytes })),
-    )
+    // A request for sharding may come early, for example before a node has returned. The switch itself waits for all nodes.
+    if (unresponsive !== undefined && mode === 'single-primary')
+      return `${unresponsive.name} does not respond: wait until the mesh is ok`
+    const usedBytes = reports.reduce((sum, { stats }) => sum + (stats?.usedBytes ?? 0), 0)
+    const bytes = usedBytes / members.placement.copies
+    const target = members.placementIn(mode)
+    const shortfalls = reports.flatMap(({ id, name, stats }) => {
+      const slotCount = target.slotCountOf(id)
+      if (!stats?.maxBytes || slotCount <= members.placement.slotCountOf(id)) return []
+      const missingBytes = (bytes * slotCount) / SLOT_COUNT - stats.maxBytes
+      return missingBytes > 0 ? [{ name, missingBytes }] : []
+    })
+    return shortfalls.length === 0 ? undefined : tooLargeForPlacement(bytes, shortfalls)
   }
 
   /** Sets the mesh-wide mode. Returns false if this node is not a member. */

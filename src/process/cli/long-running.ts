@@ -25,6 +25,8 @@ const POLL_INTERVAL_MS = 200
 const STALLED_MS = 120_000
 /** Progress interval when the output is not a terminal. On a terminal, each line overwrites the previous one. */
 const LOG_EVERY_MS = 2000
+/** Behind a load balancer, a poll may reach a node that has not heard of a new setting yet. */
+const SPREAD_MS = 3000
 
 /** Calls `poll` until it returns a result, displaying the progress messages it returns in the meantime. */
 export async function pollUntilDone(err: Output, poll: () => Promise<string | Result>): Promise<Result> {
@@ -163,11 +165,23 @@ export function dissolveProgress(json: Overview, dissolvedId: string): string | 
   return { json, text: `There is one mesh. ${summary}`, isOk: true }
 }
 
+/** Returns a check that fails once a mesh-wide setting has kept a value other than the requested one. */
+function settingCheck(name: string, requested: unknown): (actual: unknown) => void {
+  let matchedMs = performance.now()
+  return (actual) => {
+    if (actual === requested) matchedMs = performance.now()
+    else if (performance.now() - matchedMs > SPREAD_MS)
+      throw new Failure(`another request has set the ${name} to ${actual} in the meantime`, EXIT.problem)
+  }
+}
+
 export async function changeFactor({ api, operand, terminal }: Invocation): Promise<Result> {
   const factor = numberOrText(operand)
   await api.request('/cluster/replication-factor', MESSAGE, { factor })
+  const checkFactor = settingCheck('replication factor', factor)
   return pollUntilDone(terminal.err, async () => {
     const json = await api.overview()
+    checkFactor(json.replicationFactor)
     const slots = importingCountOf(json.nodes)
     if (json.replicationFactor !== factor || isMoving(json))
       return `the factor is ${json.replicationFactor}, and the nodes have yet to fetch ${pluralize(slots, 'slot')}`
@@ -183,8 +197,10 @@ export async function placement({ api, operand, terminal }: Invocation): Promise
     const { message } = await api.request('/cluster/placement', MESSAGE, { mode })
     terminal.err.write(`${message}\n`)
   }
+  const checkMode = settingCheck('placement', mode)
   return pollUntilDone(terminal.err, async () => {
     const json = await api.overview()
+    if (mode !== '') checkMode(json.placement.mode)
     const { advice, text } = placementText(json.placement)
     const slots = importingCountOf(json.nodes)
     if (mode !== '' && (json.placement.phase !== mode || isMoving(json)))

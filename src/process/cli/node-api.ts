@@ -24,6 +24,7 @@ export class Failure extends Error {
   }
 }
 
+const PATHS_WITH_FORCE = ['/cluster/drain', '/cluster/leave']
 const DEADLINE_MS = 10_000
 const RESPONSE_BYTES_MAX = 16 * 2 ** 20
 const REFUSAL = object({ error: text(), code: text() })
@@ -100,7 +101,7 @@ export class NodeApi {
       )
     const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.problem
     const hint =
-      refusal.code === 'UNSAFE' && path !== '/cluster/forget'
+      refusal.code === 'UNSAFE' && PATHS_WITH_FORCE.includes(path)
         ? ' (--force overrides this check)'
         : refusal.error.endsWith('needs TLS')
           ? USE_TLS

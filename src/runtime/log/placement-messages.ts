@@ -51,7 +51,7 @@ export function placementMismatch(name: string, own: string, mode: string): stri
   return `${name} has the directive placement ${own}, but the placement of the mesh is ${mode}`
 }
 
-export function tooLargeForSinglePrimary(
+export function tooLargeForPlacement(
   bytes: number,
   nodes: readonly { name: string; missingBytes: number }[],
 ): string {

@@ -317,3 +317,13 @@ test('startMesh, the CLI and the HTTP API accept the placement aliases', async (
   await callApi(node, 'POST /cluster/placement', { mode: 'together' })
   await overviewWhen(node, ({ placement }) => placement.mode === 'single-primary')
 })
+
+test('a refusal suggests --force only for a command that has it', async () => {
+  await using mesh = await startMesh(NO_EVICTION)
+  const [node, , stopped] = mesh.nodes
+  await stopped!.kill()
+  await overviewWhen(node, ({ state }) => state === 'degraded')
+  const { code, err } = await hypercache(node, 'replication-factor 2')
+  assert.equal(code, 1)
+  assert.doesNotMatch(err, /--force/)
+})

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MOVING } from '../../../src/node/management/health.ts'
 import type { Invocation } from '../../../src/process/cli/invocation.ts'
-import { changeFactor } from '../../../src/process/cli/long-running.ts'
+import { changeFactor, placement } from '../../../src/process/cli/long-running.ts'
 
 test('a replication factor change completes only when all nodes report it done and all keys are served', async () => {
   const serving = { state: 'serving', stats: { slotsImporting: 0 } }
@@ -20,4 +20,19 @@ test('a replication factor change completes only when all nodes report it done a
   const invocation = { api, operand: '2', terminal: { err: { write() {} } } }
   const { isOk, text } = await changeFactor(invocation as unknown as Invocation)
   assert.deepEqual([isOk, text], [true, 'The replication factor is 2. Done.'])
+})
+
+test('a change that a later one has replaced ends with an error', async () => {
+  const mesh = { mode: 'sharded', phase: 'sharded', primary: null, standbys: [] }
+  const overview = { replicationFactor: 3, placement: mesh, state: 'ok', problems: [], nodes: [] }
+  const api = { request: async () => ({ message: '' }), overview: async () => overview }
+  const invocationOf = (operand: string): Invocation =>
+    ({ api, operand, terminal: { err: { write() {} } } }) as unknown as Invocation
+  await Promise.all([
+    assert.rejects(changeFactor(invocationOf('2')), /another request has set the replication factor to 3/),
+    assert.rejects(
+      placement(invocationOf('single-primary')),
+      /another request has set the placement to sharded/,
+    ),
+  ])
 })

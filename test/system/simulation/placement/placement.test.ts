@@ -226,6 +226,22 @@ test('switching back to single-primary mode reports the memory shortfall, and su
   assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['single-primary', 3])
 })
 
+test('sharding is refused while a standby is too small for its share of the keys', () => {
+  const mesh = meshOf(4, { maxmemory: '20mb' })
+  const standby = mesh.nodes.findIndex((node) => !node?.mesh.roles.owns(0))
+  const value = 'v'.repeat(20_000)
+  say(mesh, 0, ...Array.from({ length: 500 }, (_, at) => `SET k${at} ${value}`))
+  mesh.nodes[standby]!.node.state.config.set('maxmemory', '6mb')
+  assert.match(
+    say(mesh, 0, 'MESH PLACEMENT SHARDED'),
+    /^-ERR the whole dataset takes \d+ MB, and n\d lacks \d MB/,
+  )
+  assert.equal(placementAt(mesh, 0).mode, 'single-primary')
+  mesh.nodes[standby]!.node.state.config.set('maxmemory', '10mb')
+  switchTo(mesh, 'SHARDED')
+  assert.equal(say(mesh, 0, 'DBSIZE'), ':500')
+})
+
 test('the last node of a sharded mesh switches to single-primary mode alone', () => {
   const mesh = meshOf(2, { placement: 'sharded' }, { replicationFactor: 1 })
   mesh.leave(1, 60_000)

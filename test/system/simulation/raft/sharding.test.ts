@@ -483,7 +483,7 @@ test('a slow primary hands over to two fast voters, although they are no majorit
 test('a switch to single-primary mode ends although a future standby stopped being ready on the way', () => {
   const scene = shardedScene(5)
   const faults = new PermanentFaults(scene.mesh)
-  const ownerIds = scene.nodeAt(0).mesh.members.singlePrimaryOwnerIds
+  const ownerIds = scene.nodeAt(0).mesh.members.placementIn('single-primary').members
   const isOwner = (number: number): boolean => ownerIds.includes(scene.nodeAt(number).mesh.settings.id)
   const numbers = [...scene.mesh.nodes.keys()]
   const [standby, frozen] = numbers.filter((number) => !isOwner(number))
