@@ -177,7 +177,7 @@ export const MUTANTS: readonly Mutant[] = [
         '',
       ],
     ],
-    test: ['../../simulation/raft/mechanisms', 'a replica keeps an expired key'],
+    test: ['../../system/simulation/raft/mechanisms', 'a replica keeps an expired key'],
   },
   {
     name: 'an unbounded queue of missing keys',
