@@ -140,6 +140,7 @@ test('copies stay on different hosts at every step of sharding, and an edge node
       assert.equal(new Set(owners.map((owner) => hostById.get(placement.members[owner]!))).size, 3)
     return placement.members.length === hosts.length
   }
+  mesh.nodes[0]!.mesh.placementController.setMode('sharded')
   runUntil(mesh, 'the mesh is sharded', isSharded, 10)
   runUntil(mesh, 'the edge node has the new placement', () => edges.areStable)
 })
