@@ -32,12 +32,8 @@ export interface Job extends Schedulable {
 
 export const NODE_WITH_TSX = [process.execPath, '--import', 'tsx']
 const REPORTER = '--test-reporter=spec'
-/**
- * tsx/cjs is needed because a node `require`s the Lua engine from source. All cores are running tests, so GC threads
- * would only add overhead; a large young generation makes collections less frequent.
- */
-const BUNDLE_FLAGS =
-  '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=64'.split(' ')
+/** All cores are running tests, so GC threads would only add overhead. A large young generation makes collections less frequent. */
+const BUNDLE_FLAGS = ['--enable-source-maps', '--single-threaded-gc', '--min-semi-space-size=64']
 /**
  * The processes of `npm test` are short, and create thousands of nodes. By default, V8 would run a full collection for
  * almost every arena segment, and optimize code whose test is about to end.
