@@ -19,7 +19,7 @@ interface Entry {
   name: string
   generation: number
   state: State
-  /** When this state began, in monotonic milliseconds. */
+  /** When this state began, or an absence that has not been reported, in monotonic milliseconds. */
   sinceMs: number
   /** A newer state that is not reported yet, and when it began. */
   next: Change | undefined
@@ -175,6 +175,8 @@ export class MemberMessages {
     const entry = this.#entryOf(id, name, generation, nowMs)
     entry.name = name
     const isBack = state === 'ready' || state === 'catching-up' || state === 'joining'
+    // The node may restart before its absence is reported.
+    if (!isBack && entry.state === 'here' && entry.returnedMs !== 0) entry.sinceMs = nowMs
     if (!isBack) entry.returnedMs = 0
     else if (entry.returnedMs === 0) {
       entry.returnedMs = nowMs

@@ -174,6 +174,17 @@ test('a node that fails and restarts gets two lines, although its former process
   assert.deepEqual(world.heard(), ['warning: node-3 does not respond', 'notice: node-3 is back after 1.0 s'])
 })
 
+test('an absence that was too short to be logged is not measured from the last message', () => {
+  const world = new World('node-2', 'node-3')
+  world.pass(600_000)
+  world.set('away', 'node-3')
+  world.pass(0)
+  world.nowMs += 200
+  world.restart('node-3')
+  world.pass(5000)
+  assert.deepEqual(world.heard(), ['notice: node-3 is back after 0.2 s'])
+})
+
 test('majority loss is logged with its consequence, and so is recovery', () => {
   const world = new World('node-2', 'node-3')
   world.set('away', 'node-2', 'node-3')
