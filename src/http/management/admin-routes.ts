@@ -42,6 +42,7 @@ import {
   withAliases,
 } from '../../node/management/schema.ts'
 import type { NamedNode } from '../../redis/session/mesh-interface.ts'
+import { NOT_A_MEMBER } from '../../runtime/log/failover-messages.ts'
 import { SWITCH_WARNINGS } from '../../runtime/log/placement-messages.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
 import type { HttpContext } from '../route.ts'
@@ -158,14 +159,7 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
       if (risk !== undefined) done(problem(409, 'UNSAFE', risk))
       else if (mesh.members.setReplicationFactor(factor))
         done({ message: `The replication factor is changing to ${factor}.` })
-      else
-        done(
-          problem(
-            409,
-            'UNSUPPORTED',
-            'this node is not a member of the mesh: send the request to a data node',
-          ),
-        )
+      else done(problem(409, 'UNSUPPORTED', NOT_A_MEMBER))
     })
   },
 })

@@ -19,6 +19,7 @@ import { SERVING } from '../../mesh/replication/roles/slot-roles.ts'
 import type { MeshEventLog } from '../../mesh/services/event-log.ts'
 import type { NamedNode, PlacementStatus } from '../../redis/session/mesh-interface.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
+import { NOT_A_MEMBER } from '../../runtime/log/failover-messages.ts'
 import { placementText, SWITCH_WARNINGS, tooLargeForPlacement } from '../../runtime/log/placement-messages.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
@@ -36,7 +37,6 @@ export interface PlacementDeps {
 }
 
 const POLL_INTERVAL_MS = 250
-const NOT_A_MEMBER = 'this node is not a member of the mesh: send the request to a data node'
 
 export class PlacementController {
   readonly #deps: PlacementDeps

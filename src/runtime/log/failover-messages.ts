@@ -1,8 +1,10 @@
 /** Log lines and refusals about moving the primary role. */
 import { formatList } from './operator-log.ts'
 
+export const NOT_A_MEMBER = 'this node is not a member of the mesh: send the request to a data node'
+
 export const FAILOVER_REFUSALS = {
-  notAMember: 'this node is not a member of the mesh: send the request to a data node',
+  notAMember: NOT_A_MEMBER,
   sharded:
     'the mesh is sharded, so it has no single primary to move: run hypercache placement single-primary first',
   noReplica: 'no other owner is ready to become the primary: see hypercache status',

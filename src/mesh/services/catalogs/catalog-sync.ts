@@ -43,8 +43,8 @@ export interface CatalogSyncPorts {
   /** Returns the entry as this peer should see it, or undefined to withhold it. */
   filterForPeer?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
   /**
-   * Authorizes a change from a peer authenticated with an edge key, the restricted credential of an edge
-   * node. If omitted, all such changes are denied.
+   * Authorizes a change from a peer authenticated with an edge key, the restricted credential of an edge node. If
+   * omitted, all such changes are denied.
    */
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }
