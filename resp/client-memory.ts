@@ -153,7 +153,7 @@ export class ClientMemory {
     // Small replies add up if the client does not read them.
     if (bytes < largeRequestBytes && account.outputBytes < largeRequestBytes) return true
     const [first = account] = this.#waiters.keys()
-    if (first !== account || !this.#hasFreePermit) {
+    if (first !== account || !this.#hasFreePermit()) {
       if (!this.#waiters.has(account)) this.delayedCount++
       this.#waiters.set(account, waiter)
       return false
@@ -189,14 +189,14 @@ export class ClientMemory {
     this.#onChanged()
   }
 
-  get #hasFreePermit(): boolean {
+  #hasFreePermit(): boolean {
     return this.#permitsBytes < this.#limitBytes * PERMITS_SHARE
   }
 
   /** Wakes only the first waiter, so that the actual size of each reply is known before the next request runs. */
   #onChanged(): void {
     this.isThrottling = this.usedBytes > this.#limitBytes * THROTTLE_SHARE
-    if (this.#waiters.size === 0 || (this.isThrottling && !this.#hasFreePermit)) return
+    if (this.#waiters.size === 0 || (this.isThrottling && !this.#hasFreePermit())) return
     const [first] = this.#waiters.values()
     first!.onPermitAvailable()
   }

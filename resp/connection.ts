@@ -271,13 +271,13 @@ export class Connection implements AccountOwner, PermitWaiter {
   onTurn(nowMs: number): void {
     this.#nowMs = nowMs
     this.#isScheduled = false
-    const wasWaiting = this.#awaitsMemory
+    const wasWaiting = this.#awaitsMemory()
     this.#pauseFlags &= ~(TURN_EXHAUSTED | AWAITING_MEMORY)
     try {
       if (this.#pauseFlags === 0) this.#run()
       else this.#updateReading()
     } finally {
-      if (wasWaiting && !this.#awaitsMemory) this.#context.memory.cancelWait(this.#meter.account)
+      if (wasWaiting && !this.#awaitsMemory()) this.#context.memory.cancelWait(this.#meter.account)
     }
   }
 
@@ -319,7 +319,7 @@ export class Connection implements AccountOwner, PermitWaiter {
       if (nowMs - this.outputProgressMs > timeoutMs) this.destroy(this.#closeReason)
       return
     }
-    if (this.#awaitsMemory) {
+    if (this.#awaitsMemory()) {
       // The server is not reading, so the client is neither idle nor slow.
       this.lastActiveMs = nowMs
       this.#slowRequestDetector.reset()
@@ -545,7 +545,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#updateReading()
   }
 
-  get #awaitsMemory(): boolean {
+  #awaitsMemory(): boolean {
     return (this.#pauseFlags & AWAITING_MEMORY) !== 0
   }
 
@@ -627,7 +627,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     const { memory } = this.#context
     const { account } = this.#meter
     if (account.owner === this) return memory.close(account)
-    if (this.#awaitsMemory) memory.cancelWait(account)
+    if (this.#awaitsMemory()) memory.cancelWait(account)
     this.#pauseFlags &= ~AWAITING_MEMORY
     this.#meter.set(0, 0)
   }

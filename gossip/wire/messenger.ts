@@ -129,16 +129,16 @@ export class WireMessenger implements Messenger {
 
   /** The largest message that fits into a datagram; smaller if packets are sealed. */
   get messageBytesMax(): number {
-    const sealBytes = this.#isSealing ? SEAL_BYTES : 0
+    const sealBytes = this.#isSealing() ? SEAL_BYTES : 0
     return DATAGRAM_BYTES_MAX - headerBytes(this.#selfId) - sealBytes - ENVELOPE_BYTES_MAX
   }
 
-  get #isSealing(): boolean {
+  #isSealing(): boolean {
     return this.#verification.verifyOutgoing && this.#sealing.isEnabled
   }
 
   /** True if only authenticated packets are accepted. */
-  get #requiresAuth(): boolean {
+  #requiresAuth(): boolean {
     return this.#verification.verifyIncoming && this.#sealing.isEnabled
   }
 
@@ -149,7 +149,7 @@ export class WireMessenger implements Messenger {
 
   /** True if the amplification limit applies to `to`. It cannot apply until some unknown address has sent a packet. */
   #isUnknownPeer(to: Address): boolean {
-    if (this.#requiresAuth || this.#amplificationLimiter.addressCount === 0) return false
+    if (this.#requiresAuth() || this.#amplificationLimiter.addressCount === 0) return false
     return !this.#hooks.isKnownAddress(to)
   }
 
@@ -232,7 +232,7 @@ export class WireMessenger implements Messenger {
 
   /** The packet may be in the codec's buffer: it is valid until the next packet. */
   #pack(to: Address, messages: readonly Message[], flags: number): Uint8Array {
-    const isSealed = this.#isSealing
+    const isSealed = this.#isSealing()
     const key = isSealed ? this.#keyring.primary : undefined
     const receiverId = isSealed ? this.#hooks.receiverAt?.(to) : undefined
     const frontBytes = headerBytes(this.#selfId) + (isSealed ? SEAL_FRONT_BYTES : 0)
@@ -299,7 +299,7 @@ export class WireMessenger implements Messenger {
     const senderId = senderIdOf(packet)
     if (senderId === this.#selfId) return this.#drop('self')
     const isSealed = isSealedPacket(packet)
-    if (!isSealed && this.#requiresAuth) return this.#drop('unencrypted')
+    if (!isSealed && this.#requiresAuth()) return this.#drop('unencrypted')
     const sender = { id: senderId, address: from, isStream }
     if (isSealed) return this.#openSealed(sender, packet)
     const isUnverifiedRequest = !isKnown && !isStream

@@ -99,7 +99,7 @@ export class Sealing {
     const bodyAt = headerBytes(senderId)
     this.#session ??= Buffer.from(this.#ports.randomBytes(SESSION_BYTES)).readUIntBE(0, SESSION_BYTES)
     const counter = isHandshake ? HANDSHAKE_COUNTER : ++this.#counter
-    writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds, counter })
+    writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds(), counter })
     const additionalData = this.#additionalData(packet, bodyAt, receiverId)
     if (key === undefined) {
       if (!this.#isTransportSecure)
@@ -152,12 +152,12 @@ export class Sealing {
   acceptHandshake(senderId: string, { body, stamp }: Unsealed): boolean {
     if (body.length !== HANDSHAKE_BYTES) return false
     const echo = readStamp(body, 1)
-    if (echo.session !== this.#session || this.#seconds - echo.seconds > ECHO_AGE_SECONDS_MAX) return false
+    if (echo.session !== this.#session || this.#seconds() - echo.seconds > ECHO_AGE_SECONDS_MAX) return false
     this.#guard.onProven(senderId, stamp, this.#ports.monotonicMs())
     return true
   }
 
-  get #seconds(): number {
+  #seconds(): number {
     return Math.floor((this.#ports.monotonicMs() - this.#startedMs) / 1000)
   }
 

@@ -98,7 +98,7 @@ export class Connection implements ReplyListener, NearSource {
     return this.#sent.length === 0 && this.#unsent.length === 0
   }
 
-  get #isBlocked(): boolean {
+  #isBlocked(): boolean {
     return (this.#sent.at(-1)?.blockMs ?? 0) > 0
   }
 
@@ -118,7 +118,7 @@ export class Connection implements ReplyListener, NearSource {
   tick(): void {
     this.#unsent = this.#unsent.filter(({ isSettled }) => !isSettled)
     if (this.#sent.length === 0) return
-    if (this.state === 'retired' || this.#isBlocked) {
+    if (this.state === 'retired' || this.#isBlocked()) {
       // Closing also cancels a blocking command, which could otherwise pop an element that no caller receives.
       if (this.#awaitingReply().length === 0) this.close()
     } else if (++this.#silentTicks >= SILENT_TICKS) this.#onUnresponsive()

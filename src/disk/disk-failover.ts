@@ -142,13 +142,13 @@ export class DiskFailover {
     return roles.lists.all.every((owners) => !owners.includes(selfId) || hasMajority(owners, hasCaughtUp))
   }
 
-  get #condition(): DiskCondition {
+  #condition(): DiskCondition {
     const { condition } = this.monitor
     return condition === 'ok' && this.#participation !== UNRESTRICTED ? 'recovering' : condition
   }
 
   #target(nowMs: number): Participation {
-    const condition = this.#condition
+    const condition = this.#condition()
     const progress = this.#probation.progressAt(nowMs)
     if (condition === 'ok' || progress >= 1) return UNRESTRICTED
     const target = this.#compareWithPeers(condition)
@@ -184,7 +184,7 @@ export class DiskFailover {
     this.#deps.eventLog.report(
       'warning',
       'disk-bad',
-      `the disk of ${directory.path} is ${isFull ? 'full' : this.#condition}, so this node ${consequence} until it recovers. Check the disk and its free space`,
+      `the disk of ${directory.path} is ${isFull ? 'full' : this.#condition()}, so this node ${consequence} until it recovers. Check the disk and its free space`,
     )
   }
 
@@ -205,7 +205,7 @@ export class DiskFailover {
   #announce(): void {
     const { copies, eventLog, members } = this.#deps
     const disk = this.#disk
-    const condition = this.#condition
+    const condition = this.#condition()
     const isWithdrawn = this.#participation === WITHDRAWN
     const hasSteppedDown = this.#participation !== UNRESTRICTED
     const isUnchanged = isWithdrawn === disk.isWithdrawn && hasSteppedDown === disk.hasSteppedDown

@@ -352,10 +352,10 @@ export class Disk implements NodeDisk {
   // Requests
 
   get loadingError(): string {
-    return `LOADING Redis is loading the dataset in memory (${this.#percent} %)`
+    return `LOADING Redis is loading the dataset in memory (${this.#percent()} %)`
   }
 
-  get #percent(): number {
+  #percent(): number {
     const { bytes, totalBytes } = this.#progress
     return Math.min(99, Math.floor((100 * bytes) / Math.max(1, totalBytes)))
   }
@@ -469,7 +469,7 @@ export class Disk implements NodeDisk {
         `the disk of ${directory.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting because too many changes are waiting for it. Check the disk and its free space`,
       )
     this.#freeBytes = directory.freeBytes()
-    const snapshotBytes = this.#nextSnapshotBytes
+    const snapshotBytes = this.#nextSnapshotBytes()
     // A snapshot in progress consumes the space that was reserved for it.
     const spareBytes = this.#freeBytes + (this.#snapshot?.bytes ?? 0) - snapshotBytes
     if (!this.#hasReserve && spareBytes > limits.marginBytes + limits.reserveBytes) this.#makeReserve()
@@ -497,12 +497,12 @@ export class Disk implements NodeDisk {
   }
 
   /** An entry is about the same size on disk as in memory. */
-  get #nextSnapshotBytes(): number {
+  #nextSnapshotBytes(): number {
     const { arena, entries } = this.#node.state.space
     return 1.25 * (arena.usedBytes + entries.outsideBytes)
   }
 
-  get #logBytes(): number {
+  #logBytes(): number {
     return this.#logBaseBytes + this.log.counters.bytes
   }
 
@@ -510,11 +510,11 @@ export class Disk implements NodeDisk {
     if (this.#snapshotRequests.served < this.#snapshotRequests.made) return true
     const { config } = this.#node.state
     const lastBytes = this.manifest.current!.snapshot?.bytes ?? 0
-    const gainBytes = lastBytes + this.#logBytes - nextBytes
+    const gainBytes = lastBytes + this.#logBytes() - nextBytes
     if (this.isFull && gainBytes > this.limits.marginBytes / 4) return true
     const percent = config.number('auto-aof-rewrite-percentage')
     const dueBytes = Math.max(config.number('auto-aof-rewrite-min-size'), (lastBytes * percent) / 100)
-    return percent > 0 && this.#logBytes > dueBytes
+    return percent > 0 && this.#logBytes() > dueBytes
   }
 
   #setFull(isFull: boolean): void {
@@ -563,10 +563,10 @@ export class Disk implements NodeDisk {
     const [saves, snapshot] = [this.#saves, manifest.current?.snapshot]
     return {
       path: this.#ports.directory.path,
-      loading: this.isLoading ? { ...this.#progress, percent: this.#percent } : null,
+      loading: this.isLoading ? { ...this.#progress, percent: this.#percent() } : null,
       loadedKeys: this.#loadedKeys,
       snapshotBytes: snapshot?.bytes ?? 0,
-      logBytes: this.#logBytes,
+      logBytes: this.#logBytes(),
       freeBytes: this.#freeBytes,
       backlogBytes: log.backlogBytes,
       condition: this.condition,

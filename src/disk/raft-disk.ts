@@ -74,7 +74,7 @@ export class RaftDisk {
       host,
       space: node.space,
       meshId: () => membership.identity.meshId,
-      isDurable: () => this.#isDurable,
+      isDurable: () => this.#isDurable(),
     })
     // The primary logs expirations like other deletions.
     disk.sections.splice(disk.sections.indexOf(disk.sectionNamed('expiries')), 1)
@@ -91,12 +91,12 @@ export class RaftDisk {
     }
   }
 
-  get #roster(): Roster | null {
+  #roster(): Roster | null {
     return this.#disk.manifest.current?.roll ?? null
   }
 
   /** A switch to `everysec` changes the setting first, and the log's behavior only once the result of this is synced. */
-  get #isDurable(): boolean {
+  #isDurable(): boolean {
     const isAlways = this.#isStopping || this.#deps.node.config.text('appendfsync') === 'always'
     return isAlways && this.#disk.log.syncsAlways
   }
@@ -108,7 +108,7 @@ export class RaftDisk {
   restore(hasLostRecords: boolean, done: () => void): void {
     const { effects, host, node } = this.#deps
     const { log, manifest } = this.#disk
-    const [roster, { stored }] = [this.#roster, this.#member]
+    const [roster, { stored }] = [this.#roster(), this.#member]
     // Otherwise the node has stopped while it was joining a mesh, and has acknowledged none of these keys there.
     const isInMesh = roster !== null && stored?.meshId === roster.meshId
     const isIntact = isInMesh && stored.isDurable && !roster.isDamaged && !hasLostRecords
@@ -124,7 +124,7 @@ export class RaftDisk {
     if (!isInMesh) host.store.clear(ALL_SLOTS)
     if (roster !== null) this.#restoreGossip(roster)
     log.whenSynced(() => {
-      if (roster?.isDamaged) manifest.save({ roll: { ...this.#roster!, isDamaged: false } }, done)
+      if (roster?.isDamaged) manifest.save({ roll: { ...this.#roster()!, isDamaged: false } }, done)
       else done()
     })
   }
@@ -170,7 +170,7 @@ export class RaftDisk {
     const { clock, members, membership, pool, selfId } = this.#deps
     this.#nextMeetMs = clock.monotonicMs() + MEET_INTERVAL_MS
     if (members.isUp) return
-    for (const { address, id } of this.#roster?.holders ?? [])
+    for (const { address, id } of this.#roster()?.holders ?? [])
       if (id !== selfId && !pool.isUp(id)) membership.meet(address)
   }
 
@@ -183,7 +183,7 @@ export class RaftDisk {
     const inputs = [meshId, stage, state.members, state.removals, state.settings, shardMembers]
     if (host.shards.all.length === 0 || inputs.every((item, at) => item === this.#rosterInputs[at])) return
     this.#rosterInputs = inputs
-    const previous = this.#roster
+    const previous = this.#roster()
     // Until gossip has a member list again, the stored one is the best there is.
     if (meshId === NO_MESH_ID || (previous !== null && state.members.size === 0)) return
     members.groups.onMembers(state.members.values())

@@ -75,7 +75,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
   }
 
   get lsn(): number {
-    if (this.#isOutdated) this.#wal.onChanged()
+    if (this.#isOutdated()) this.#wal.onChanged()
     return this.#wal.lsn
   }
 
@@ -85,7 +85,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
 
   /** The open batch is proposed before a record ends, so that no record or snapshot has effects without their entry. */
   get hasChanged(): boolean {
-    return this.#host.writer.hasOpen || this.#isOutdated
+    return this.#host.writer.hasOpen || this.#isOutdated()
   }
 
   writeEntry(shardId: ShardId, entry: Entry): void {
@@ -157,7 +157,7 @@ export class ShardSection implements Section, EntryReplay, ShardDisk {
 
   onLoaded(): void {}
 
-  get #isOutdated(): boolean {
+  #isOutdated(): boolean {
     let shardCount = 0
     for (const { state } of this.#host.table.shards) {
       if (!isStored(state, this.#stored.get(state.descriptor.id))) return true

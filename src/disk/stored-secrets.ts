@@ -39,7 +39,7 @@ export class StoredSecrets implements CatalogCodec {
 
   encode(entry: CatalogEntry): CatalogEntry {
     if (!isSecret(entry)) return entry
-    const [key] = this.#keys
+    const [key] = this.#keys()
     if (key === undefined) return { ...entry, source: SEALED }
     this.#hasSecrets = true
     const salt = Int32Array.from({ length: SALT_BYTES / 4 }, () => this.#ports.secret32())
@@ -55,12 +55,12 @@ export class StoredSecrets implements CatalogCodec {
   onRead(entry: CatalogEntry): void {
     if (!isSecret(entry) || entry.source === SEALED) return
     this.#hasSecrets = true
-    if (unseal(entry.source, this.#keys.slice(0, 1)) === undefined) this.#ports.requestSnapshot()
+    if (unseal(entry.source, this.#keys().slice(0, 1)) === undefined) this.#ports.requestSnapshot()
   }
 
   decode(entry: CatalogEntry): CatalogEntry | undefined {
     if (!isSecret(entry)) return entry
-    const source = unseal(entry.source, this.#keys)
+    const source = unseal(entry.source, this.#keys())
     if (source !== undefined) return { ...entry, source }
     this.#ports.log.warning(
       'a secret set by CONFIG SET cannot be restored from the disk, because the mesh-secret is missing or has changed: unless a running node still has it, the configured value applies',
@@ -69,7 +69,7 @@ export class StoredSecrets implements CatalogCodec {
     return undefined
   }
 
-  get #keys(): Buffer[] {
+  #keys(): Buffer[] {
     return this.#ports.keys.all.map(({ root }) => derive(root, 'stored secrets'))
   }
 }

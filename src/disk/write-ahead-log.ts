@@ -135,7 +135,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   // Changes
 
   writerFor(): ByteWriter {
-    return this.#out
+    return this.#out()
   }
 
   /** Only a standalone node records its effects here. A mesh writes whole entries (shard-section.ts). */
@@ -149,7 +149,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   onApplied(bytes: Uint8Array, start: number, end: number): void {
-    this.#out.raw(bytes, start, end)
+    this.#out().raw(bytes, start, end)
   }
 
   /**
@@ -181,45 +181,45 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void {
-    const out = this.#out
+    const out = this.#out()
     out.u8(FORGET)
     out.u8(database)
     out.sized(key, start, end)
   }
 
   onSlotDropped(slot: number): void {
-    this.#out.u8(DROP_SLOT)
-    this.#out.u16(slot)
+    this.#out().u8(DROP_SLOT)
+    this.#out().u16(slot)
   }
 
   onSlotFlushed(slot: number, database: number): void {
-    this.#out.u8(FLUSH_SLOT)
-    this.#out.u8(database + 1)
-    this.#out.u16(slot)
+    this.#out().u8(FLUSH_SLOT)
+    this.#out().u8(database + 1)
+    this.#out().u16(slot)
   }
 
   onFlushed(database: number, version: number): void {
-    this.#out.u8(FLUSH)
-    this.#out.u8(database + 1)
-    this.#out.f64(version)
+    this.#out().u8(FLUSH)
+    this.#out().u8(database + 1)
+    this.#out().f64(version)
   }
 
   onReset(): void {
-    this.#out.u8(RESET)
+    this.#out().u8(RESET)
   }
 
   /** The caller writes the operands (operations.ts). */
   beginOperation(operation: number): ByteWriter {
-    this.#out.u8(operation)
+    this.#out().u8(operation)
     return this.#open
   }
 
   /** Writes a section now instead of at the end of the record, because later operations depend on it. */
   appendSection(section: Section): void {
-    writeSection(section, this.#out, false)
+    writeSection(section, this.#out(), false)
   }
 
-  get #out(): ByteWriter {
+  #out(): ByteWriter {
     if (!this.#isDirty) this.onChanged()
     return this.#open
   }
@@ -302,7 +302,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     if (this.isStuck) this.#write()
     // While a sync is running, writing now would not commit anything sooner.
     if (this.#isDirty && !this.isStuck && !(this.syncsAlways && isSyncRunning)) this.#close()
-    const written = this.#written
+    const written = this.#written()
     const isDue = this.syncsAlways ? this.#lastChange > this.#onDisk : this.#requestedSyncLsn > this.#onDisk
     if (!isSyncRunning && ((isDue && written > this.#onDisk) || this.#retired !== undefined))
       this.#sync(written)
@@ -313,7 +313,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.#writer!.name
   }
 
-  get #written(): number {
+  #written(): number {
     return this.isStuck ? this.#closed - 1 : this.#closed
   }
 
@@ -395,17 +395,17 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   #advance(): void {
-    if (this.#onDisk > this.#written)
+    if (this.#onDisk > this.#written())
       assertionFailed('A record must be written before it counts as synced.', {
         onDisk: this.#onDisk,
-        written: this.#written,
+        written: this.#written(),
       })
     const limit = this.#holds.length === 0 ? NEVER : this.#holds[0]! - 1
     const isLagging =
       this.#oldestMs !== NEVER && this.#deps.monotonicMs() - this.#oldestMs > UNSYNCED_AGE_MS_MAX
     if (isLagging && !this.#isDelaying) this.counters.delays++
     this.#isDelaying = isLagging
-    const committable = this.syncsAlways || isLagging ? this.#onDisk : this.#written
+    const committable = this.syncsAlways || isLagging ? this.#onDisk : this.#written()
     const synced = Math.min(this.#onDisk, limit)
     this.committed = Math.max(this.committed, Math.min(committable, limit))
     if (synced > this.synced) {

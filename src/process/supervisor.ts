@@ -154,7 +154,7 @@ export class Supervisor {
     if (code === 0 && this.#options.restart === 'on-failure')
       return this.warn(`${name} has stopped, as requested`)
     child.hasFailedToStart = isStartupFailure(code)
-    if (isStartupFailure(code) && this.#shouldGiveUp) {
+    if (isStartupFailure(code) && this.#shouldGiveUp()) {
       this.warn(`${name} could not start (${exitStatus}): stopping`)
       this.#code = code
       return this.stop()
@@ -164,7 +164,7 @@ export class Supervisor {
     this.#launchIn(child.restartDelayMs, child)
   }
 
-  get #shouldGiveUp(): boolean {
+  #shouldGiveUp(): boolean {
     if (!this.#isFirstStart) return false
     return (
       this.#options.givesUpOn === 'any' || this.#children.every(({ hasFailedToStart }) => hasFailedToStart)

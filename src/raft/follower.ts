@@ -107,7 +107,7 @@ export class Follower {
     const isEmpty = state.isWhole && state.log.lastIndex === 0 && this.#sync === null
     const mayBeNeeded = !configuration.isCommitted || configuration.awaitsSecondCopy
     if (isEmpty || mayBeNeeded || membersOf(configuration).includes(host.self)) return
-    if (!state.hasSurvivingMajority || this.#mayReplacePredecessor) return
+    if (!state.hasSurvivingMajority || this.#mayReplacePredecessor()) return
     state.isWhole = host.store.clearGradually(state.descriptor.slots)
     if (state.log.lastIndex > 0) state.log = new RaftLog(host)
     this.#sync = null
@@ -118,7 +118,7 @@ export class Follower {
    * configuration, the copy has not been replaced, and may be the last. And if the node is about to be added again, it needs only
    * what it has missed.
    */
-  get #mayReplacePredecessor(): boolean {
+  #mayReplacePredecessor(): boolean {
     const { configuration, descriptor, host } = this.#state
     const nodeIds = [...membersOf(configuration).map(nodeOf), ...host.membership.desiredOwners(descriptor)]
     return nodeIds.includes(nodeOf(host.self))

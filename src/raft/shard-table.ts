@@ -114,7 +114,7 @@ export class ShardTable {
   bootstrap(slots: SlotSet, voters: readonly Member[]): void {
     if (this.#shards.size > 0) assertionFailed('A mesh must be bootstrapped only once.')
     this.#replaceShards([firstDescriptor(this.#host, slots, voters)])
-    this.#broadcast(this.#descriptors, false)
+    this.#broadcast(this.#descriptors(), false)
   }
 
   /**
@@ -211,7 +211,7 @@ export class ShardTable {
     return followers.filter(({ advancingSync, isMove }) => advancingSync !== null && isMove).length
   }
 
-  get #descriptors(): Descriptor[] {
+  #descriptors(): Descriptor[] {
     return Array.from(this.shards, ({ descriptor }) => descriptor)
   }
 
@@ -321,14 +321,14 @@ export class ShardTable {
     const elections = shard.hasWonForcedElection ? [forcedElectionOf(shard.state, successors[0]!)] : []
     if (!this.#replaceShards(successors, elections))
       assertionFailed('New shards must replace exactly their parents.')
-    this.#broadcast(shard.hasWonForcedElection ? this.#descriptors : successors, false)
+    this.#broadcast(shard.hasWonForcedElection ? this.#descriptors() : successors, false)
     // Its vote requests follow the descriptors, so no other voter stands, however slow the links are.
     if (primary !== null) for (const { id } of successors) this.#shards.get(id)!.takeOver()
   }
 
   /** Adopts the descriptors of higher epochs. Returns false, and changes nothing, if they contradict the known ones. */
   #replaceShards(offered: readonly Descriptor[], elections: readonly ForcedElection[] = []): boolean {
-    const known = this.#descriptors
+    const known = this.#descriptors()
     const unknown = offered.filter(({ id }) => !this.#shards.has(id))
     const added = unknown.filter((descriptor) => !isSuperseded(descriptor, known))
     const retired = [...this.shards].filter(({ descriptor }) => isSuperseded(descriptor, added))
@@ -378,7 +378,7 @@ export class ShardTable {
     const link = this.#links.get(member)
     if (link === undefined || this.#shards.size === 0) return
     link.informedVersion = this.version
-    const descriptors = this.#descriptors
+    const descriptors = this.#descriptors()
     const conflict = this.conflicts.get(member)
     const named = [...descriptors, ...(conflict?.message.descriptors ?? [])]
     const members = new Set(named.flatMap(({ configuration }) => membersOf(configuration)))

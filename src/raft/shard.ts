@@ -284,7 +284,7 @@ export class Shard {
     if (this.#electionDueMs === NEVER) {
       // A voter that noticed the failure a moment earlier has been refused, and will not stand again before its timeout.
       const hasRefused = nowMs - this.#refusedMs < TIMINGS.electionStaggerMs
-      this.#electionDueMs = nowMs + (hasRefused ? 0 : this.#rank * TIMINGS.electionStaggerMs)
+      this.#electionDueMs = nowMs + (hasRefused ? 0 : this.#rank() * TIMINGS.electionStaggerMs)
     }
     if (this.#candidacy?.awaitsDisk) this.#electionDueMs = nowMs + this.#randomTimeoutMs()
     if (nowMs < this.#electionDueMs) return
@@ -303,7 +303,7 @@ export class Shard {
   }
 
   /** The number of reachable nodes that are preferred as primary. All are preferred to a syncing copy. */
-  get #rank(): number {
+  #rank(): number {
     const { configuration, descriptor, host, isWhole } = this.state
     const desired = host.membership.desiredOwners(descriptor)
     const position = isWhole ? desired.indexOf(nodeOf(host.self)) : -1

@@ -35,7 +35,7 @@ export class LinkLog {
     const why = `${refusalText(refusal, theirProtocol)} ${detail}`.trimEnd()
     const message =
       this.#direction === 'from'
-        ? joinRefusedText(this.#host, why)
+        ? joinRefusedText(this.#host(), why)
         : `this node refused ${this.#remote}: ${why}`
     if (ROUTINE_REFUSALS.includes(refusal)) return this.#verbose(message)
     this.#warnRateLimited('turned-away', refusal, message)
@@ -79,13 +79,13 @@ export class LinkLog {
     this.#verbose('link is closed', reason)
   }
 
-  get #host(): string {
+  #host(): string {
     return splitAddress(this.#remote).host
   }
 
   #warnRateLimited(event: string, reason: string, message: string): void {
     const { log, ports, repeats } = this.#context
-    if (!repeats.shouldLog(`${event} ${reason} ${this.#host}`, ports.monotonicMs())) return
+    if (!repeats.shouldLog(`${event} ${reason} ${this.#host()}`, ports.monotonicMs())) return
     log.report('warning', event, message, { address: this.#remote, reason })
   }
 

@@ -379,7 +379,7 @@ export class Link implements ReceivingLink, WireEvents {
   close(reason: CloseReason): void {
     if (this.state === 'closed') return
     const wire = this.#wire
-    if (this.#isCloseDeferred) {
+    if (this.#isCloseDeferred()) {
       wire?.pause()
       return this.#deferClose(() => this.close(reason))
     }
@@ -475,7 +475,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   onClosed(end: WireCloseReason, detail = ''): void {
     if (this.state === 'closed') return this.#successor?.onClosed(end, detail)
-    if (this.#isCloseDeferred) return this.#deferClose(() => this.onClosed(end, detail))
+    if (this.#isCloseDeferred()) return this.#deferClose(() => this.onClosed(end, detail))
     this.#wire = undefined
     this.#reportTls(end, detail)
     const isDrained =
@@ -513,7 +513,7 @@ export class Link implements ReceivingLink, WireEvents {
   holdFrame(kind: InputKind, frame: Buffer): void {
     const { pause } = this.context
     // An unauthenticated sender must not fill the queue. A real peer will redial.
-    if (!this.#isCloseDeferred) return this.close('deadline')
+    if (!this.#isCloseDeferred()) return this.close('deadline')
     const copy = Buffer.from(frame)
     pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
     if (!pause.isFull) return
@@ -522,7 +522,7 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Replication reacts to a link closing, so the close is also deferred while a long script runs. */
-  get #isCloseDeferred(): boolean {
+  #isCloseDeferred(): boolean {
     return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
 

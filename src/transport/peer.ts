@@ -119,7 +119,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     return this.#isUp
   }
 
-  get #wasRelayed(): boolean {
+  #wasRelayed(): boolean {
     return this.lastRelayId !== undefined
   }
 
@@ -312,7 +312,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     } else {
       this.#needsRouteAtMs = isPathFailure(reason) ? nowMs : Number.POSITIVE_INFINITY
       // On a path that needed a relay, a refusal probably comes from a firewall, and the peer may be running.
-      this.#host.onUnreachable(this, this.#wasRelayed && isPathFailure(reason) ? 'unreachable' : reason)
+      this.#host.onUnreachable(this, this.#wasRelayed() && isPathFailure(reason) ? 'unreachable' : reason)
     }
     this.#searchIfNeeded(nowMs)
   }
@@ -342,7 +342,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   }
 
   #setCurrent(link: Link): void {
-    if (this.#wasRelayed && !link.isRelayed) this.#directPath.onReturned(this.#host.ports.monotonicMs())
+    if (this.#wasRelayed() && !link.isRelayed) this.#directPath.onReturned(this.#host.ports.monotonicMs())
     this.current = link
     this.lastRelayId = link.via.at(-1)
     this.#needsRouteAtMs = Number.POSITIVE_INFINITY

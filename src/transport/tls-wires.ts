@@ -60,7 +60,7 @@ export class TlsEncryption implements Encryption {
   }
 
   dial(raw: Duplex, events: WireEvents): Wire {
-    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    const wire = new TlsWire(raw, this.#guard, this.#failure())
     const key = this.#keys.first
     wire.isWrapped = true
     wire.events = events
@@ -90,13 +90,13 @@ export class TlsEncryption implements Encryption {
   }
 
   accept(raw: Duplex, accept: (wire: Wire) => WireEvents): void {
-    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    const wire = new TlsWire(raw, this.#guard, this.#failure())
     wire.events = accept(wire)
     const onFirstBytes = (bytes: Buffer): void => {
       if (wire.isClosed) return
       // A plaintext hello frame starts with a zero byte (the top byte of its length).
       if (bytes[0] === 0)
-        return wire.refuse(raw, this.#failure, 'It sent plaintext, and this node encrypts its links.')
+        return wire.refuse(raw, this.#failure(), 'It sent plaintext, and this node encrypts its links.')
       if (bytes[0] !== TLS_HANDSHAKE) return wire.refuse(raw, 'malformed', '')
       raw.pause().unshift(bytes)
       wire.isWrapped = true
@@ -112,7 +112,7 @@ export class TlsEncryption implements Encryption {
     raw.once('data', this.#guard(onFirstBytes))
   }
 
-  get #failure(): 'secret' | 'certificate' {
+  #failure(): 'secret' | 'certificate' {
     return this.#certificates === undefined ? 'secret' : 'certificate'
   }
 
@@ -148,7 +148,7 @@ export class TlsEncryption implements Encryption {
     const why = hasCertificate ? `TLS reports ${socket.authorizationError}.` : 'It presented no certificate.'
     wire.refuse(
       socket,
-      this.#failure,
+      this.#failure(),
       this.#certificates === undefined ? 'It presented a certificate instead.' : why,
     )
     return false

@@ -38,6 +38,7 @@ const REGISTRY_HOST = /\bregistry\.(?:[a-z0-9-]+\.)*[a-z]{2,}\b(?!\()|npmjs\.(?:
 const LOCAL_PATH = /(?:^|[\s'"`(=])\/(?:home|root|work|Users)\/[A-Za-z.]/m
 /** A call with three or more arguments, which may contain one level of brackets. */
 const RANGED_COMPARE = /\.compare\((?:(?:[^(){},]|\([^()]*\))+,){2}\s*[^\s)]/
+const PRIVATE_ACCESSOR = /^\s+(?:static )?[gs]et #/m
 const CLASS_DECLARATION = /^(?:export )?(?:abstract )?class (\w+)/gm
 const TEXT_FILE = /\.(?:ts|js|mjs|json|md|yml|yaml|conf|sh)$|^\.ci\/|^[^/]+$/
 
@@ -100,6 +101,14 @@ test('product code compares ranges with compareBytes, because buffer.compare rej
   const sources = ['src', 'resp', 'gossip'].flatMap((name) => filesBelow(name))
   assert.deepEqual(
     sources.filter((file) => RANGED_COMPARE.test(readText(file))),
+    [],
+  )
+})
+
+test('product code has no private accessors, which cost ten times as much as private methods in V8', () => {
+  const sources = ['src', 'resp', 'gossip'].flatMap((name) => filesBelow(name))
+  assert.deepEqual(
+    sources.filter((file) => PRIVATE_ACCESSOR.test(readText(file))),
     [],
   )
 })

@@ -151,17 +151,17 @@ export class HttpConnection {
     this.#processor.onEnd()
   }
 
-  get #isClosingOrClosed(): boolean {
+  #isClosingOrClosed(): boolean {
     return this.#state === 'closing' || this.#state === 'closed'
   }
 
-  get #awaitsHead(): boolean {
+  #awaitsHead(): boolean {
     return this.#state === 'idle' || this.#state === 'new' || this.#state === 'head'
   }
 
   /** `chunk` is valid only during this call. */
   onChunk(chunk: Buffer): void {
-    if (this.#isClosingOrClosed || this.#state === 'streaming') return
+    if (this.#isClosingOrClosed() || this.#state === 'streaming') return
     this.#input.append(chunk, 0)
     this.#advance()
   }
@@ -238,16 +238,16 @@ export class HttpConnection {
     const input = this.#input
     const { start } = input
     try {
-      if (this.#awaitsHead && this.#sinkBytes === 0) this.#readHead()
+      if (this.#awaitsHead() && this.#sinkBytes === 0) this.#readHead()
       if (this.#state === 'routing' && this.#routed !== undefined) this.#onRouted(this.#routed)
       if (this.#state === 'body' && this.#admitBody()) this.#readBody()
     } catch (error) {
       this.#context.onError(error)
-      if (this.#state === 'streaming' || this.#isClosingOrClosed) this.destroy()
+      if (this.#state === 'streaming' || this.#isClosingOrClosed()) this.destroy()
       else this.#refuse(INTERNAL)
     }
     if (this.#hasEnded) this.#finish(input.start !== start)
-    if (this.#isClosingOrClosed || this.#state === 'streaming') input.start = input.end
+    if (this.#isClosingOrClosed() || this.#state === 'streaming') input.start = input.end
     input.settle()
     this.#measureMemory()
     const shouldPause = input.end - input.start > this.#context.limits.headBytesMax
@@ -382,7 +382,7 @@ export class HttpConnection {
     this.#enter('idle')
     this.#write(responseBytes(response, context.date, isKeptAlive, hasBody))
     context.memory.onRequestDone(this.account)
-    if (this.#isClosingOrClosed) return
+    if (this.#isClosingOrClosed()) return
     if (response.events !== undefined && hasBody) {
       this.#enter('streaming')
       this.#onStreamEnd = response.events({
@@ -428,7 +428,7 @@ export class HttpConnection {
   }
 
   #close(): void {
-    if (this.#isClosingOrClosed) return
+    if (this.#isClosingOrClosed()) return
     this.#enter('closing')
     this.#flushEvents()
     this.#sink.close()

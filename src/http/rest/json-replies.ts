@@ -43,7 +43,7 @@ export class JsonReplies {
     return this.#bytes.subarray(this.#at)
   }
 
-  get #isWithinLimit(): boolean {
+  #isWithinLimit(): boolean {
     return this.#chunksBytes <= JSON_BYTES_MAX
   }
 
@@ -55,7 +55,7 @@ export class JsonReplies {
 
   /** All remaining replies, as an array. */
   convertAll(): Body {
-    for (let separator = '['; this.#at < this.#bytes.length && this.#isWithinLimit; separator = ',') {
+    for (let separator = '['; this.#at < this.#bytes.length && this.#isWithinLimit(); separator = ',') {
       this.#add(separator)
       this.#reply()
     }
@@ -78,7 +78,7 @@ export class JsonReplies {
   /** Iterative, because a script can nest its reply deeper than the stack allows. */
   #elements(count: number): void {
     const remaining = [count]
-    while (remaining.length > 0 && this.#isWithinLimit) {
+    while (remaining.length > 0 && this.#isWithinLimit()) {
       remaining[remaining.length - 1]!--
       const length = this.#value(false)
       if (length > 0) remaining.push(length)
@@ -113,7 +113,7 @@ export class JsonReplies {
   #string(start: number, end: number, isBase64: boolean): void {
     const bytes = this.#bytes
     this.#add('"')
-    for (let at = start, cut = 0; at < end && this.#isWithinLimit; at = cut) {
+    for (let at = start, cut = 0; at < end && this.#isWithinLimit(); at = cut) {
       cut = Math.min(at + CHUNK_BYTES, end)
       if (!isBase64 && cut < end) cut = characterStart(bytes, cut)
       const text = bytes.toString(isBase64 ? 'base64' : 'utf8', at, cut)
@@ -133,7 +133,9 @@ export class JsonReplies {
 
   #end(text: string): Body {
     if (this.#chunks.length === 0) return this.#text + text
-    return this.#isWithinLimit ? Buffer.concat([...this.#chunks, Buffer.from(this.#text + text)]) : undefined
+    return this.#isWithinLimit()
+      ? Buffer.concat([...this.#chunks, Buffer.from(this.#text + text)])
+      : undefined
   }
 }
 

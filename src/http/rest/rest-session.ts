@@ -85,13 +85,13 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#texts = texts
   }
 
-  get #hasReplyCache(): boolean {
+  #hasReplyCache(): boolean {
     return this.#context.node.state.config.number('max-staleness') > 0
   }
 
   route(head: HttpHead, requester: Requester): HttpResponse | Handler {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
-    const request = requestOf(head, requester, this.#hasReplyCache ? 'one' : 'quorum')
+    const request = requestOf(head, requester, this.#hasReplyCache() ? 'one' : 'quorum')
     if (typeof request === 'string') return rejection(request, head)
     const { config, users } = this.#context.node.state
     if (request.database !== 0) {
@@ -174,7 +174,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const { bytes, count, refusals } = batch
     const { config, syncTokens } = this.#context.node.state
     const givenToken = syncTokenOf(request.head)
-    const proofAfterMs = this.#hasReplyCache ? syncTokens.observe(givenToken) : ANY_PROOF
+    const proofAfterMs = this.#hasReplyCache() ? syncTokens.observe(givenToken) : ANY_PROOF
     const syncToken = batch.mayWrite ? syncTokens.issue(proofAfterMs) : givenToken
     const running = { request, count, refusals, syncToken, collector: new ReplyCollector(count), respond }
     if (count === 0) return respond(buildResponse(running, bytes))

@@ -241,7 +241,7 @@ export class MeshMembers {
   }
 
   get replicationFactor(): number {
-    return this.#edgeMemberList?.replicationFactor ?? this.#agreedFactor ?? this.#settings.replicationFactor
+    return this.#edgeMemberList?.replicationFactor ?? this.#agreedFactor() ?? this.#settings.replicationFactor
   }
 
   /**
@@ -258,7 +258,7 @@ export class MeshMembers {
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
-  get #hasUniformOwners(): boolean {
+  #hasUniformOwners(): boolean {
     return !isShardedEpoch(this.epoch) || this.placementMode === 'single-primary'
   }
 
@@ -277,7 +277,7 @@ export class MeshMembers {
 
   /** The node that ranks first among the owners of all slots, or empty if the placement alone decides. */
   get preferredId(): string {
-    if (!this.#hasUniformOwners) return ''
+    if (!this.#hasUniformOwners()) return ''
     return this.#edgeMemberList?.preferredId ?? this.preference?.id ?? ''
   }
 
@@ -330,7 +330,7 @@ export class MeshMembers {
     return this.membership.generation.agreement.state.settings.get(name)?.value
   }
 
-  get #agreedFactor(): number | undefined {
+  #agreedFactor(): number | undefined {
     const factor = Number(this.setting(FACTOR))
     return Number.isInteger(factor) && factor >= 1 && factor <= REPLICATION_MAX ? factor : undefined
   }
@@ -340,11 +340,11 @@ export class MeshMembers {
    * nodes that outlive a larger host are all downed, and no new edge node could start until they have a member list again.
    */
   get listed(): ReadonlyMap<string, StateMember> {
-    if (this.#isAgreedMember) return this.agreed
+    if (this.#isAgreedMember()) return this.agreed
     return this.isDowned && this.#callbacks.areAllSlotsAvailable() ? this.#lastAsMember : NO_MEMBERS
   }
 
-  get #isAgreedMember(): boolean {
+  #isAgreedMember(): boolean {
     return (this.membership.generation.agreement.status ?? 'down') !== 'down'
   }
 
@@ -460,7 +460,7 @@ export class MeshMembers {
     // Ownership can depend on ages and groups, and no event fires when a gossip merge changes one.
     if (members !== this.#previousMembers) this.#updatePlacementIfChanged()
     this.#previousMembers = members
-    if (this.#isAgreedMember) this.#lastAsMember = members
+    if (this.#isAgreedMember()) this.#lastAsMember = members
   }
 
   /** Gossip starts afresh when this node rejoins, so it never reports the death of a peer that failed just before. */
@@ -672,7 +672,7 @@ export class MeshMembers {
     this.#callbacks.forgetMesh()
   }
 
-  #placementOf(isSinglePrimary = this.#hasUniformOwners): Placement {
+  #placementOf(isSinglePrimary = this.#hasUniformOwners()): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
     // previous process generation until it is readmitted. Otherwise both the nodes that removed it and those that

@@ -51,7 +51,7 @@ export class RepairSchedule {
 
   /** Requests a run, and returns its number of comparisons. One checksum covers a whole shard, so comparing fewer would save nothing. */
   enqueue(): number {
-    const { length } = this.#followers
+    const { length } = this.#followers()
     this.#isRequested ||= length > 0
     this.#deps.wake()
     return length
@@ -62,13 +62,13 @@ export class RepairSchedule {
     // A difference is followed by a sync, which belongs to the same run.
     const isRepairing =
       this.#host.counters.checksDiffering !== this.#run?.before.checksDiffering &&
-      this.#followers.some(({ advancingSync }) => advancingSync !== null)
+      this.#followers().some(({ advancingSync }) => advancingSync !== null)
     if (this.#run !== undefined && !checks.some(({ isCheckingAll }) => isCheckingAll) && !isRepairing)
       this.#finish(nowMs)
-    if (this.#followers.length === 0) {
+    if (this.#followers().length === 0) {
       this.#isRequested = false
       this.#idleSinceMs = nowMs
-    } else if (this.#run === undefined && (this.#isRequested || nowMs >= this.#dueMs)) {
+    } else if (this.#run === undefined && (this.#isRequested || nowMs >= this.#dueMs())) {
       this.#isRequested = false
       this.#run = {
         startedMs: nowMs,
@@ -97,29 +97,29 @@ export class RepairSchedule {
     return {
       stats: Object.entries(stats),
       cycleTimes: this.#durations.steps(),
-      owners: [...new Set(this.#followers.map(({ member }) => member))].map((member) => ({
+      owners: [...new Set(this.#followers().map(({ member }) => member))].map((member) => ({
         nodeId: nodeOf(member),
         state: this.#host.links.get(member) === undefined ? 'away' : isRunning ? 'running' : 'waiting',
         outcome: this.#last?.outcome ?? 'none',
-        intervalMs: this.#intervalMs,
-        dueInMs: isRunning || this.#intervalMs === 0 ? 0 : Math.max(0, Math.round(this.#dueMs - nowMs)),
+        intervalMs: this.#intervalMs(),
+        dueInMs: isRunning || this.#intervalMs() === 0 ? 0 : Math.max(0, Math.round(this.#dueMs() - nowMs)),
         comparedMsAgo: this.#last === undefined ? -1 : Math.round(nowMs - this.#last.endedMs),
       })),
     }
   }
 
-  get #followers(): Progress[] {
+  #followers(): Progress[] {
     return this.#host.shards.followers
   }
 
   /** 0 if automatic repair is off. */
-  get #intervalMs(): number {
+  #intervalMs(): number {
     const { config } = this.#deps.node
     return config.is('repair') ? config.number('repair-interval') * 1000 : 0
   }
 
-  get #dueMs(): number {
-    return this.#idleSinceMs + (this.#intervalMs || Number.POSITIVE_INFINITY)
+  #dueMs(): number {
+    return this.#idleSinceMs + (this.#intervalMs() || Number.POSITIVE_INFINITY)
   }
 
   #finish(nowMs: number): void {

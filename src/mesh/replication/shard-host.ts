@@ -241,7 +241,7 @@ export class ShardHost {
     this.identities.restore(identities, this.#deps.pool.ports.random())
     this.table = this.#createTable(shards, lineage)
     this.#followTable()
-    if (this.#isSoleVoter) this.#listensUntilMs = undefined
+    if (this.#isSoleVoter()) this.#listensUntilMs = undefined
   }
 
   /** Called when the disk has synced a record. */
@@ -325,7 +325,7 @@ export class ShardHost {
   /** A forgotten member may have the best copy, so it always keeps its logs. */
   #onSelfGone(isForgotten: boolean): void {
     if (isForgotten) this.identities.markForgotten(this.links.self)
-    this.renew(isForgotten || !this.#isSoleVoter)
+    this.renew(isForgotten || !this.#isSoleVoter())
   }
 
   /** Takes the descriptors of the rival at once. Otherwise a node of the discarded history could be the first to send its own. */
@@ -375,7 +375,7 @@ export class ShardHost {
   }
 
   /** Such a node needs nobody's vote, so an old copy of its disk can raise its term above that of the real primary. */
-  get #isSoleVoter(): boolean {
+  #isSoleVoter(): boolean {
     return this.shards.all.some(({ state }) => state.configuration.voters.length === 1 && state.isVoter)
   }
 

@@ -86,14 +86,14 @@ export class ReplicaWaits implements ReplicaCounter {
         from.reply(correlation, [count, deps.node.disk !== null])
         deps.wake()
       }
-      if (fingerprint === this.#fingerprint) this.#count(requiredCount, isAof, sendCount)
+      if (fingerprint === this.#fingerprint()) this.#count(requiredCount, isAof, sendCount)
       else sendCount(0)
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       const [fingerprint, isAof] = fields
       replication.acknowledge(from.peer.id)
       const { disk } = deps.node
-      const qualifies = fingerprint === this.#fingerprint && replication.missingCount === 0
+      const qualifies = fingerprint === this.#fingerprint() && replication.missingCount === 0
       const replyAfterAck = (): void => {
         replication.acknowledge(from.peer.id)
         from.reply(correlation, [qualifies])
@@ -105,7 +105,7 @@ export class ReplicaWaits implements ReplicaCounter {
     })
   }
 
-  get #fingerprint(): number {
+  #fingerprint(): number {
     return this.#deps.members.placement.fingerprint
   }
 
@@ -184,7 +184,7 @@ export class ReplicaWaits implements ReplicaCounter {
         pool.request(
           id,
           verbs.countReplicas,
-          [this.#fingerprint, next, needsFsync],
+          [this.#fingerprint(), next, needsFsync],
           EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
           (outcome) => {
@@ -256,7 +256,7 @@ export class ReplicaWaits implements ReplicaCounter {
     if (peerIds.length === 0 || wanted <= 0) return done(0)
     logWriter.flush()
     const hasWrites = replication.markWrites()
-    const fingerprint = this.#fingerprint
+    const fingerprint = this.#fingerprint()
     const completeIds = new Set<string>()
     let remaining = peerIds.length
     for (const id of peerIds) {
@@ -270,7 +270,7 @@ export class ReplicaWaits implements ReplicaCounter {
           if (remaining === 0) return
           if (outcome.kind === 'reply' && outcome.fields[0]) completeIds.add(id)
           const count =
-            fingerprint === this.#fingerprint
+            fingerprint === this.#fingerprint()
               ? this.#minReplicaCount((peerId, slot) => completeIds.has(peerId) && hasWrites(peerId, slot))
               : 0
           remaining = count >= wanted ? 0 : remaining - 1

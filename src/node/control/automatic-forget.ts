@@ -46,7 +46,7 @@ export class AutomaticForget {
     const missing = readiness.indispensable
     if (missing.length === 0 && members.isUp)
       this.#formerSize = [...members.agreed.values()].filter(({ status }) => status === 'up').length
-    if (missing.length === 0 || !this.#hasReplacements) return this.#sinceMs.clear()
+    if (missing.length === 0 || !this.#hasReplacements()) return this.#sinceMs.clear()
     const previous = this.#sinceMs
     this.#sinceMs = new Map()
     for (const { id, name } of missing) {
@@ -62,7 +62,7 @@ export class AutomaticForget {
     }
   }
 
-  get #hasReplacements(): boolean {
+  #hasReplacements(): boolean {
     const { replication, members } = this.#deps
     const { count, nonVoterCount } = replication.runningNodes
     const size = Math.max(this.#formerSize, members.replicationFactor)

@@ -110,11 +110,11 @@ export class OtherMeshes implements MeshCheck {
     const { clock, disk, hasQuorum } = this.#deps
     const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
     if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs) return 'dissolve'
-    if (hasQuorum() && (this.#forgetAfterMs > 0 || this.#isRecentMember(peer))) return 'stop'
+    if (hasQuorum() && (this.#forgetAfterMs() > 0 || this.#isRecentMember(peer))) return 'stop'
     return disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none'
   }
 
-  get #forgetAfterMs(): number {
+  #forgetAfterMs(): number {
     return 1000 * this.#deps.node.config.number('forget-after')
   }
 
@@ -189,11 +189,11 @@ export class OtherMeshes implements MeshCheck {
 
   #dissolveIfUnattended(nowMs: number): void {
     const { eventLog, hasQuorum, membership } = this.#deps
-    if (this.#forgetAfterMs === 0 || this.#dissolveAtMs !== undefined) return
+    if (this.#forgetAfterMs() === 0 || this.#dissolveAtMs !== undefined) return
     const { meshId } = membership.identity
     const isStalled = !hasQuorum() && this.#foreignNodes.values().some((node) => node.meshId > meshId)
     this.#stalledSinceMs = isStalled ? (this.#stalledSinceMs ?? nowMs) : undefined
-    if (this.refusal === undefined && nowMs - (this.#stalledSinceMs ?? nowMs) < this.#forgetAfterMs) return
+    if (this.refusal === undefined && nowMs - (this.#stalledSinceMs ?? nowMs) < this.#forgetAfterMs()) return
     eventLog.report('warning', 'mesh-discarded', MESH_DISCARDED)
     this.dissolve(meshIdText(meshId))
   }

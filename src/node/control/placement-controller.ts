@@ -51,18 +51,18 @@ export class PlacementController {
   get status(): PlacementStatus {
     const { eventLog, members, roles } = this.#deps
     const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
-    const standbyIds = this.#dataNodeIds.filter(
+    const standbyIds = this.#dataNodeIds().filter(
       (id) => members.placement.numberOf(id) < 0 && id !== primaryId,
     )
     return {
       mode: members.placementMode,
-      phase: this.#phase,
+      phase: this.#phase(),
       primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
       standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
     }
   }
 
-  get #phase(): PlacementStatus['phase'] {
+  #phase(): PlacementStatus['phase'] {
     const { members } = this.#deps
     if (!isShardedEpoch(members.epoch)) return 'single-primary'
     return members.placementMode === 'single-primary' ? 'switching-to-single-primary' : 'sharded'
@@ -132,11 +132,11 @@ export class PlacementController {
     const isSharded = isShardedEpoch(members.epoch)
     const mode = members.placementMode
     if (isSharded && mode === 'single-primary') this.#switchIfConsolidated(nowMs)
-    if (!isSharded && mode === 'sharded' && this.#maySwitch) replication.modeSwitch.begin()
+    if (!isSharded && mode === 'sharded' && this.#maySwitch()) replication.modeSwitch.begin()
   }
 
   /** Requires all members to be available, because the ring would otherwise assign slots to an unavailable one. */
-  get #maySwitch(): boolean {
+  #maySwitch(): boolean {
     const { members, peerStatuses, roles } = this.#deps
     if (roles.countWithRole(SERVING) < SLOT_COUNT) return false
     return members.agreed.values().every(({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id))
@@ -145,10 +145,10 @@ export class PlacementController {
   /** Clients may rely on single-primary mode as soon as it is reported, so the owners must have all slots by then. */
   #switchIfConsolidated(nowMs: number): void {
     const { replication, members, roles } = this.#deps
-    if (!this.#maySwitch) return
+    if (!this.#maySwitch()) return
     this.#ifOwnersSettled(nowMs, () => {
       const isWanted = members.placementMode === 'single-primary' && !roles.isSinglePrimary
-      if (isWanted && this.#maySwitch) replication.modeSwitch.begin()
+      if (isWanted && this.#maySwitch()) replication.modeSwitch.begin()
     })
   }
 
@@ -175,7 +175,7 @@ export class PlacementController {
   }
 
   /** Excludes unreachable and leaving nodes, so that a node and its replacement are not counted twice. */
-  get #dataNodeIds(): string[] {
+  #dataNodeIds(): string[] {
     const { members, peerStatuses } = this.#deps
     return [...members.agreed.values()]
       .filter(
@@ -189,7 +189,7 @@ export class PlacementController {
     const { eventLog, members, roles } = this.#deps
     if (!members.hasCaughtUp || roles.primaryId(0) === undefined) return
     const hasSwitched = this.#loggedEpoch !== undefined && this.#loggedEpoch !== members.epoch
-    const hasStandbys = roles.isSinglePrimary && this.#dataNodeIds.length > members.replicationFactor
+    const hasStandbys = roles.isSinglePrimary && this.#dataNodeIds().length > members.replicationFactor
     const isNews = hasSwitched || (hasStandbys && !this.#hadStandbys)
     this.#loggedEpoch = members.epoch
     this.#hadStandbys = hasStandbys

@@ -112,7 +112,7 @@ export class SeedCheck {
   /** Whether gossip from this address may move this node into the mesh. Starts a handshake if there has been none. */
   verify(meshId: number, address: Address): JoinVerdict {
     const { clock, pool, soon } = this.#deps
-    const verdict = this.#isSeedless ? 'allowed' : (this.#verdicts.get(meshId) ?? 'pending')
+    const verdict = this.#isSeedless() ? 'allowed' : (this.#verdicts.get(meshId) ?? 'pending')
     if (verdict === 'pending' && clock.monotonicMs() >= this.#nextVerifyMs) {
       this.#nextVerifyMs = clock.monotonicMs() + VERIFY_INTERVAL_MS
       soon(() => pool.linkToAddress(address))
@@ -136,7 +136,8 @@ export class SeedCheck {
     const seeds = others.filter(isCurrent).slice(0, SUMMARY_SEEDS_MAX)
     const meshIds = [membership.identity.meshId, this.#formerMeshId].filter((id) => id !== NO_MESH_ID)
     return {
-      acceptsAnyMesh: this.#isSeedless || this.#hasWaitedForOtherSeeds(others.filter(isCurrent).some(isPeer)),
+      acceptsAnyMesh:
+        this.#isSeedless() || this.#hasWaitedForOtherSeeds(others.filter(isCurrent).some(isPeer)),
       isInviting: [...this.#invitedUntilMs].some(
         ([address, untilMs]) => isPeer(address) && clock.monotonicMs() < untilMs,
       ),
@@ -149,7 +150,7 @@ export class SeedCheck {
   }
 
   /** The seeds are unknown until gossip starts, which waits for DNS. */
-  get #isSeedless(): boolean {
+  #isSeedless(): boolean {
     const { membership } = this.#deps
     return membership.isRunning && !membership.hasSeeds
   }

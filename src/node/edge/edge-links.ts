@@ -117,7 +117,7 @@ export class EdgeLinks {
 
   onTick(nowMs: number): void {
     this.#followDatabaseOrder()
-    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#haveMembersChanged)) this.onMembers()
+    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#haveMembersChanged())) this.onMembers()
     const { connected, disconnected } = this.#unlogged
     if (connected + disconnected === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
     const fields = { connected, disconnected, count: this.count }
@@ -127,7 +127,7 @@ export class EdgeLinks {
   }
 
   /** Not every change to the members emits an event. */
-  get #haveMembersChanged(): boolean {
+  #haveMembersChanged(): boolean {
     const { members } = this.#deps
     return this.#listed !== members.listed || this.#unadmittedCount !== members.unadmitted.length
   }

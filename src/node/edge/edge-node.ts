@@ -188,7 +188,7 @@ export class EdgeNode implements MemberLiveness, MemberSource {
     const nowMs = this.#deps.clock.monotonicMs()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
     if (latest !== undefined) this.#deps.onDatabaseOrder(latest.order)
-    const best = this.#bestList
+    const best = this.#bestList()
     const former = this.#currentList
     // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
     const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
@@ -208,7 +208,7 @@ export class EdgeNode implements MemberLiveness, MemberSource {
     this.#resumedMs = undefined
   }
 
-  get #bestList(): MemberList | undefined {
+  #bestList(): MemberList | undefined {
     const lists = [...this.#lists.values()]
     // The primary's side has no list while it forms its member list again.
     const primaryId = this.#deps.announcedPrimaryId()

@@ -108,7 +108,7 @@ export class CommitTimes {
     deps.handlers.bind('commit-time', (from, { correlation, fields }) => {
       this.#wasProbed = true
       this.#onReport(from.peer.id, fields)
-      from.reply(correlation, this.#fields)
+      from.reply(correlation, this.#fields())
     })
   }
 
@@ -116,11 +116,11 @@ export class CommitTimes {
   get own(): CommitReport {
     const { roles, selfId, syncMs } = this.#deps
     const isPrimary = roles.primaryId(0) === selfId
-    const isStalled = isPrimary && this.#isStalled
-    if (isPrimary && this.#isLoaded)
+    const isStalled = isPrimary && this.#isStalled()
+    if (isPrimary && this.#isLoaded())
       return { commitMs: this.#quorumMs((peer) => peer.lowestRoundTripMs), localMs: 0, isStalled }
     const quorumMs = this.#quorumMs((peer) => this.#peerMs(peer))
-    const delayMs = this.#delayMs
+    const delayMs = this.#delayMs()
     return { commitMs: delayMs + Math.max(syncMs(), quorumMs), localMs: delayMs + syncMs(), isStalled }
   }
 
@@ -194,7 +194,7 @@ export class CommitTimes {
     const { clock, peers, wake } = this.#deps
     const sentMs = clock.monotonicMs()
     peer.isProbing = true
-    peers.request(id, verbs.commitTime, this.#fields, EMPTY_BODY, PROBE_TIMEOUT_MS, (outcome) => {
+    peers.request(id, verbs.commitTime, this.#fields(), EMPTY_BODY, PROBE_TIMEOUT_MS, (outcome) => {
       peer.isProbing = false
       if (outcome.kind === 'reply') this.#onReport(id, outcome.fields)
       else if (outcome.reason !== 'deadline') return
@@ -215,7 +215,7 @@ export class CommitTimes {
     peer.reportedMs = this.#deps.clock.monotonicMs()
   }
 
-  get #fields(): VerbFields<'commit-time'> {
+  #fields(): VerbFields<'commit-time'> {
     const { commitMs, isStalled, localMs } = this.own
     return [Math.round(commitMs), Math.round(localMs), isStalled]
   }
@@ -236,22 +236,22 @@ export class CommitTimes {
   }
 
   /** The second highest sample, so that a single pause does not count. */
-  get #delayMs(): number {
+  #delayMs(): number {
     return this.#samples.map(({ delayMs }) => delayMs).sort((a, b) => b - a)[1] ?? 0
   }
 
-  get #isLoaded(): boolean {
+  #isLoaded(): boolean {
     const { logWriter, node } = this.#deps
     if (node.pause.isOn || logWriter.unconfirmedBytes >= BACKLOG_BYTES) return true
     const first = this.#samples[0]
     const last = this.#samples.at(-1)
     if (first === undefined || last === undefined || first.atMs === last.atMs) return false
     const cpuShare = (last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)
-    const isContended = this.#delayMs > CONTENDED_DELAY_MS_MIN && this.#delayMs < CONTENDED_DELAY_MS_MAX
+    const isContended = this.#delayMs() > CONTENDED_DELAY_MS_MIN && this.#delayMs() < CONTENDED_DELAY_MS_MAX
     return cpuShare >= (isContended ? CONTENDED_CPU_SHARE : SATURATED_CPU_SHARE)
   }
 
-  get #isStalled(): boolean {
+  #isStalled(): boolean {
     const { logWriter, node, roles } = this.#deps
     if (node.pause.isOn) return false
     if (roles.hasQuorumLoss || logWriter.isStalled) return true

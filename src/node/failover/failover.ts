@@ -113,7 +113,7 @@ export class Failover {
       })
     })
     handlers.bind('failover-check', (from, { correlation }) =>
-      from.reply(correlation, [this.#isServing, replication.isBehind(from.peer.id)]),
+      from.reply(correlation, [this.#isServing(), replication.isBehind(from.peer.id)]),
     )
   }
 
@@ -131,7 +131,7 @@ export class Failover {
     const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
     const { peers, selfId, wake } = this.#deps
     const id = targetId ?? this.candidateIds[0]
-    if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
+    if (id === undefined) return done({ refusal: this.#meshRefusal() ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
     if (id === selfId) return this.takeOver({ reason: 'manual', streak: 0, isForced, timeoutMs }, finish)
     const refusal = this.#refusalFor(id)
@@ -187,7 +187,7 @@ export class Failover {
       )
   }
 
-  get #meshRefusal(): string | undefined {
+  #meshRefusal(): string | undefined {
     const { members, roles } = this.#deps
     if (!members.isUp) return REFUSALS.notReady(this.#nameOf(this.#deps.selfId))
     return roles.isSinglePrimary ? undefined : REFUSALS.sharded
@@ -196,7 +196,7 @@ export class Failover {
   #refusalFor(id: string): string | undefined {
     const { members, roles } = this.#deps
     const name = this.#nameOf(id)
-    if (this.#meshRefusal !== undefined) return this.#meshRefusal
+    if (this.#meshRefusal() !== undefined) return this.#meshRefusal()
     if (members.agreed.get(id)?.status !== 'up') return REFUSALS.unknown(name)
     const ownerNames = roles.ownersOf(0).map((owner) => this.#nameOf(owner))
     if (!roles.ownersOf(0).includes(id)) return REFUSALS.standby(name, ownerNames.sort())
@@ -228,7 +228,7 @@ export class Failover {
     if (nowMs - startedMs >= timeoutMs)
       return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.timeoutTooShort(name, timeoutMs))
 
-    const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
+    const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing()
     if (hasQuorum && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
     for (const id of roles.peersOf(0)) this.#check(id, takeover)
     clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))
@@ -276,12 +276,12 @@ export class Failover {
     const name = this.#nameOf(selfId)
     if (members.preferredId !== selfId || this.#refusalFor(selfId) !== undefined)
       done(REFUSALS.superseded(name))
-    else if (this.#isServing) done()
+    else if (this.#isServing()) done()
     else if (clock.monotonicMs() - startedMs >= TAKEOVER_TIMEOUT_MS) done(REFUSALS.timedOut(name))
     else clock.after(POLL_INTERVAL_MS, () => this.#awaitElection(takeover))
   }
 
-  get #isServing(): boolean {
+  #isServing(): boolean {
     const { roles } = this.#deps
     return roles.roles[0] === SERVING && !roles.hasQuorumLoss
   }

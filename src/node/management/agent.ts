@@ -75,7 +75,7 @@ export class Agent implements AgentMethods {
 
   report(): OutputOf<'report'> {
     const missCounts = this.#mesh?.missCounts() ?? []
-    return { state: this.#state, stats: this.#stats(), condition: this.#condition(), missCounts }
+    return { state: this.#state(), stats: this.#stats(), condition: this.#condition(), missCounts }
   }
 
   top(): OutputOf<'top'> {
@@ -106,7 +106,7 @@ export class Agent implements AgentMethods {
     }
   }
 
-  get #state(): OutputOf<'report'>['state'] {
+  #state(): OutputOf<'report'>['state'] {
     const decommission = this.#mesh?.members.decommission.state
     if (this.#node.isShuttingDown) return 'draining'
     if (decommission === 'left') return 'left'
@@ -195,7 +195,7 @@ export class Agent implements AgentMethods {
     const { config } = this.#node
     config.set('rebalance', paused ? 'no' : 'yes')
     if (bytesPerSecond !== undefined) config.set('rebalance-rate', String(bytesPerSecond))
-    return { slotsImporting: this.#slotsImporting }
+    return { slotsImporting: this.#slotsImporting() }
   }
 
   probe({ ids }: InputOf<'probe'>): OutputOf<'probe'> {
@@ -251,7 +251,7 @@ export class Agent implements AgentMethods {
     }
   }
 
-  get #slotsImporting(): number {
+  #slotsImporting(): number {
     return this.#mesh?.replication.missingCount ?? 0
   }
 
@@ -270,7 +270,7 @@ export class Agent implements AgentMethods {
       clients: clients.count,
       opsPerSecond: statistics.correctedOpsPerSecond,
       latency: this.#latency.read(statistics.responseTimes.buckets, uptimeMs),
-      slotsImporting: this.#slotsImporting,
+      slotsImporting: this.#slotsImporting(),
       slotsMigrating: this.#mesh?.replication.migratingCount ?? 0,
       isRebalancePaused: !config.is('rebalance'),
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),

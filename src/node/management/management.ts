@@ -116,16 +116,16 @@ export class Management {
   /** Tells the nodes that can be reached now. The others learn of it from gossip and the descriptors. */
   forgetEverywhere(id: string, done: () => void): void {
     const forgetting = this.#mesh?.replication.forgettingOf(id) ?? { id, members: [], keepsNode: false }
-    this.requestAll(this.#reachableNodes, 'forget', forgetting, done)
+    this.requestAll(this.#reachableNodes(), 'forget', forgetting, done)
   }
 
   /** Discards a mesh or a history. The two sides of a conflict need not have the same members. */
   dissolveEverywhere(meshId: string, done: () => void): void {
-    this.requestAll(this.#reachableNodes, 'dissolve', { meshId }, done)
+    this.requestAll(this.#reachableNodes(), 'dissolve', { meshId }, done)
   }
 
   /** This node comes last, because the request may end its links. */
-  get #reachableNodes(): { id: string }[] {
+  #reachableNodes(): { id: string }[] {
     return [...(this.#mesh?.members.reachableIds ?? []), this.node.mesh.selfId].map((id) => ({ id }))
   }
 

@@ -89,14 +89,19 @@ export class MeshReadiness {
     deps.routing.router.isClosed = true
   }
 
-  get #slots(): ServedSlots {
+  #slots(): ServedSlots {
     if (this.#isStale) this.#evaluate()
     return this.#servedSlots
   }
 
   get health(): ServiceHealth {
     const { isReady, isServing } = this
-    return { isServing, isReady, isDraining: this.#isDraining, problem: isReady ? undefined : this.#problem }
+    return {
+      isServing,
+      isReady,
+      isDraining: this.#isDraining(),
+      problem: isReady ? undefined : this.#problem(),
+    }
   }
 
   get isServing(): boolean {
@@ -104,16 +109,16 @@ export class MeshReadiness {
     // A node that does not know the users yet admits no client from another machine.
     if (disk?.failover.isBreakingLinks || !node.users.isKnown) return false
     // Unlike with other long scripts, the peers take over from a node whose script is overdue.
-    return this.#slots.isServing && !node.scripting.long?.isOverdue
+    return this.#slots().isServing && !node.scripting.long?.isOverdue
   }
 
   get isReady(): boolean {
-    return this.isServing && this.#hasCaughtUp && !this.#isDraining
+    return this.isServing && this.#hasCaughtUp() && !this.#isDraining()
   }
 
   /** The number of slots for which requests to this node fail. */
   get unservedSlots(): number {
-    return this.#slots.unservedCount
+    return this.#slots().unservedCount
   }
 
   /** True if this node is ready and no slot is unavailable, not even during a failover. */
@@ -122,37 +127,37 @@ export class MeshReadiness {
   }
 
   get areAllSlotsAvailable(): boolean {
-    return this.#slots.availableCount === SLOT_COUNT
+    return this.#slots().availableCount === SLOT_COUNT
   }
 
   /** Slots that are gained later do not count, or rebalancing would make all nodes unready at the same time. */
-  get #hasCaughtUp(): boolean {
+  #hasCaughtUp(): boolean {
     return this.#hasBeenReady && this.#deps.members.hasCaughtUp
   }
 
-  get #isDraining(): boolean {
+  #isDraining(): boolean {
     const { members, node } = this.#deps
     const isLeaving = members.hasResigned || members.decommission.state !== 'staying'
     return isLeaving || node.isShuttingDown || node.handoff.isLeaving
   }
 
-  get #isServedElsewhere(): boolean {
-    return this.reports.availableCountMax > this.#slots.availableCount
+  #isServedElsewhere(): boolean {
+    return this.reports.availableCountMax > this.#slots().availableCount
   }
 
   /** Why this node is not ready. */
-  get #problem(): ServiceProblem {
+  #problem(): ServiceProblem {
     const { members, node, routing, selfId, settings } = this.#deps
     const { name } = settings
     const { refusal } = routing.router
     const { detachment } = members.membership
     if (detachment !== undefined) return problems.detached(name, detachment)
-    if (this.#isDraining) return problems.draining(name)
+    if (this.#isDraining()) return problems.draining(name)
     if (refusal !== undefined) return problems.refusing(name, refusal)
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
     if (!members.isUp) return problems.notJoined(name)
-    if (this.#slots.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
-    return problems.slotProblem(this.#deps, this.#slots.unavailableSlot, this.#isServedElsewhere)
+    if (this.#slots().isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
+    return problems.slotProblem(this.#deps, this.#slots().unavailableSlot, this.#isServedElsewhere())
   }
 
   /** True if each slot has a primary and enough reachable owners to commit a write. */
@@ -184,8 +189,8 @@ export class MeshReadiness {
     // The nodes that only this one cannot reach are working, and must not be offered to `hypercache forget`.
     const hasCopies = members.hasCaughtUp || this.#deps.node.disk?.hasSteppedDown === true
     if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
-    const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
-    const isWaiting = this.#slots.isStalled || !members.hasCaughtUp
+    const owners = roles.lists.all.filter((list) => this.#slots().quorumMargin(list) < 0).flat()
+    const isWaiting = this.#slots().isStalled || !members.hasCaughtUp
     const needed = isWaiting ? [...replication.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...needed])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
@@ -198,7 +203,7 @@ export class MeshReadiness {
   get localView(): LocalMeshView {
     const { eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
-    const { spareOwners } = this.#slots
+    const { spareOwners } = this.#slots()
     // A shard that is moving has more owners than the others.
     const fewestOwners = Math.min(...roles.lists.all.map(({ length }) => length))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
@@ -208,7 +213,7 @@ export class MeshReadiness {
       unservedSlots: this.unservedSlots,
       problem: this.health.problem,
       awaited: this.awaited,
-      discovery: this.#discovery,
+      discovery: this.#discovery(),
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
       copies: spareOwners + majorityOf(fewestOwners),
@@ -246,7 +251,7 @@ export class MeshReadiness {
   }
 
   /** Applies only with persistence. Requests are parked at first, because the other nodes may be about to start. */
-  get #missingDataRefusal(): string | undefined {
+  #missingDataRefusal(): string | undefined {
     const { clock, replication, disk, eventLog } = this.#deps
     if (disk === undefined || this.#knowsOwners) return undefined
     if (clock.monotonicMs() - this.#firstTickMs < WAIT_WARNING_DELAY_MS) return undefined
@@ -255,7 +260,7 @@ export class MeshReadiness {
   }
 
   /** A shard without a majority must not keep a node that has just started from serving the other shards. */
-  get #servesSomeShards(): boolean {
+  #servesSomeShards(): boolean {
     const { clock, roles } = this.#deps
     const hasWaited = clock.monotonicMs() - this.#firstTickMs >= WAIT_WARNING_DELAY_MS
     return hasWaited && roles.shards.some(({ primaryId }) => primaryId !== undefined)
@@ -266,14 +271,14 @@ export class MeshReadiness {
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||=
-      edge === undefined ? areAllServed(roles) || this.#servesSomeShards : members.hasCaughtUp
+      edge === undefined ? areAllServed(roles) || this.#servesSomeShards() : members.hasCaughtUp
     const { detachment } = members.membership
     // Once the node rejoins, it parks requests as at startup.
     if (detachment !== undefined) this.#knowsOwners = false
     router.refusal =
       (detachment && DETACHED[detachment]) ??
       otherMeshes.refusal ??
-      this.#missingDataRefusal ??
+      this.#missingDataRefusal() ??
       (replication.isOverruled ? OVERRULED : undefined) ??
       (replication.isDowned ? DOWN : undefined)
     const isLinking = edge?.mustWait(roles.isSinglePrimary ? roles.primaryId(0) : undefined) === true
@@ -320,7 +325,7 @@ export class MeshReadiness {
     this.#lastServingMs ??= nowMs
     // A node that gossip has removed goes on serving if it reaches most voters.
     const isTakingPart = (members.isUp && members.hasCaughtUp) || (members.isDowned && this.isServing)
-    if (isTakingPart && !this.#slots.isStalled && this.isServing) {
+    if (isTakingPart && !this.#slots().isStalled && this.isServing) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''
     } else if (nowMs - this.#lastServingMs >= WAIT_WARNING_DELAY_MS) this.#logWaitReason(nowMs)
@@ -331,19 +336,19 @@ export class MeshReadiness {
     const { eventLog, members } = this.#deps
     this.#lastServingMs = nowMs
     if (members.decommission.state !== 'staying') return
-    const reason = this.#waitReason
+    const reason = this.#waitReason()
     if (reason === undefined || reason.text === this.#lastWarning) return
     this.#lastWarning = reason.text
     eventLog.report('warning', 'waiting', `${reason.text} ${reason.advice}`.trimEnd())
   }
 
-  get #discovery(): LocalMeshView['discovery'] {
+  #discovery(): LocalMeshView['discovery'] {
     const { members, memberSource, membership } = this.#deps
     if (members.isUp || membership.detachment !== undefined) return undefined
     return memberSource.discovery
   }
 
-  get #waitReason(): Pick<ServiceProblem, 'text' | 'advice'> | undefined {
+  #waitReason(): Pick<ServiceProblem, 'text' | 'advice'> | undefined {
     const { awaited, discovery, problem } = this.localView
     if (awaited.length > 0) return waitingFor(awaited, NOT_SERVING)
     if (discovery !== undefined) return discoveryText(discovery, NOT_SERVING)

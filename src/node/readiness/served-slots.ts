@@ -129,7 +129,7 @@ export class ServedSlots {
       this.#unchangedAvailability.hasExpired(this.availableCount === previousCount, nowMs) ||
       missingCount === 0
     this.unservedCount = this.#partialOutage.hasExpired(missingCount > 0, nowMs) ? missingCount : failedCount
-    this.isServing = !this.#outage.hasExpired(this.#shouldClientsLeave, nowMs) && failedCount < SLOT_COUNT
+    this.isServing = !this.#outage.hasExpired(this.#shouldClientsLeave(), nowMs) && failedCount < SLOT_COUNT
     if (failedCount < SLOT_COUNT) return
     // When the owners return, wait until they serve.
     this.#outage.expire()
@@ -154,7 +154,7 @@ export class ServedSlots {
   }
 
   /** Rule 3. */
-  get #shouldClientsLeave(): boolean {
+  #shouldClientsLeave(): boolean {
     const { members, peerStatuses } = this.#deps
     if (this.availableCount === SLOT_COUNT) return false
     if (this.availableCount === 0 || this.availableCount < this.#reports.availableCountMax) return true

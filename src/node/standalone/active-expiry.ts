@@ -32,12 +32,12 @@ export class ActiveExpiry {
 
   /** While true, call `resume` every EXPIRY_PAUSE_MS. */
   get hasBacklog(): boolean {
-    return (this.#state.expiry.isUnfinished || this.#fields.isUnfinished) && this.#isAllowed
+    return (this.#state.expiry.isUnfinished || this.#fields.isUnfinished) && this.#isAllowed()
   }
 
   beginCycle(nowMs: number): void {
     this.#skipsNextResume = true
-    if (this.#isAllowed) this.#runSlice('run', nowMs)
+    if (this.#isAllowed()) this.#runSlice('run', nowMs)
   }
 
   resume(): void {
@@ -52,7 +52,7 @@ export class ActiveExpiry {
   }
 
   /** As in Redis, the dataset must not change during CLIENT PAUSE. */
-  get #isAllowed(): boolean {
+  #isAllowed(): boolean {
     const { isActiveExpireOn, pausedUntilMs, ports } = this.#state
     return isActiveExpireOn && pausedUntilMs <= ports.monotonicUs() / 1000
   }

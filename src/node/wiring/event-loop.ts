@@ -139,7 +139,7 @@ export class EventLoop {
     replication.host.outbox.flush()
     // Last: writes the queued frames to the sockets.
     pool.flush()
-    if (!this.#isIdle || !this.#hasActivity) return
+    if (!this.#isIdle || !this.#hasActivity()) return
     this.#isIdle = false
     this.#scheduleTick(TICK_MS)
   }
@@ -212,7 +212,7 @@ export class EventLoop {
   attach(): void {
     const { idleMode, pause } = this.#mesh.node.state
     pause.onEnd = () => this.flush()
-    idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent
+    idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent()
     idleMode.onEnd(() => {
       this.#isIdle = false
       this.#scheduleTick(TICK_MS)
@@ -240,7 +240,7 @@ export class EventLoop {
     if (this.#isStopped) return
     const nowMs = this.#mesh.clock.monotonicMs()
     this.#tickComponents(nowMs)
-    if (this.#hasActivity) this.#lastActiveMs = nowMs
+    if (this.#hasActivity()) this.#lastActiveMs = nowMs
     this.#workFrames = this.#mesh.pool.context.counters.workFrames
     this.#isIdle = nowMs - this.#lastActiveMs >= IDLE_AFTER_MS
     this.#scheduleTick(this.#isIdle && !this.#mesh.pool.context.isProbing ? IDLE_TICK_MS : TICK_MS)
@@ -248,7 +248,7 @@ export class EventLoop {
 
   /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
   #checkIdleMode(): void {
-    if (this.#hasActivity || this.#hasPendingRequests) this.#mesh.node.state.idleMode.end()
+    if (this.#hasActivity() || this.#hasPendingRequests()) this.#mesh.node.state.idleMode.end()
     else if (this.#usesLongTick && this.#mesh.replication.repairSchedule.isActive)
       this.#scheduleTick(IDLE_TICK_MS)
   }
@@ -280,10 +280,10 @@ export class EventLoop {
    * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node,
    * and no slot is changing owners. One tick per second is then enough (idle-mode.ts).
    */
-  get #isQuiescent(): boolean {
+  #isQuiescent(): boolean {
     const { clock, eventLog, members, readiness, replication } = this.#mesh
     const { decommission, peerStatuses } = members
-    if (eventLog.memberMessages.isWaiting || this.#hasPendingRequests) return false
+    if (eventLog.memberMessages.isWaiting || this.#hasPendingRequests()) return false
     for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
       const isResponsive =
         isAlive && isLinkUp && clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
@@ -293,7 +293,7 @@ export class EventLoop {
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
-  get #hasPendingRequests(): boolean {
+  #hasPendingRequests(): boolean {
     const { replication, routing } = this.#mesh
     const { blockingRequests, forwardProtocol, parking } = routing
     const requestCount = forwardProtocol.forwards.count + parking.count + blockingRequests.remote.count
@@ -301,7 +301,7 @@ export class EventLoop {
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */
-  get #hasActivity(): boolean {
+  #hasActivity(): boolean {
     return this.#mesh.pool.context.counters.workFrames !== this.#workFrames
   }
 }

@@ -120,7 +120,7 @@ export class ReplicationEvents {
   }
 
   /** Whether this node is the only owner of every slot, and nothing else needs the router. */
-  get #isAlone(): boolean {
+  #isAlone(): boolean {
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.
     const isQuiet = this.#mesh.replication.isSettled && this.#mesh.routing.blockingRequests.remote.count === 0
     return this.#mesh.members.isAlone && isQuiet && this.#mesh.otherMeshes.refusal === undefined
@@ -136,7 +136,7 @@ export class ReplicationEvents {
 
   listeners(): ReplicationListeners {
     return {
-      needsLog: () => !this.#isAlone,
+      needsLog: () => !this.#isAlone(),
       beforeServing: (slots) => this.#beforeServing([...slots]),
       onSuspended: (slots) => {
         this.#mesh.node.state.tracking.onPrimaryInDoubt()

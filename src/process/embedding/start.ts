@@ -188,17 +188,20 @@ class MeshHandle implements EmbeddedMesh<number> {
   }
 
   get urls(): string[] {
-    return this.#alive.map(({ url }) => url)
+    return this.#alive().map(({ url }) => url)
   }
 
-  get #alive(): NodeHandle[] {
+  #alive(): NodeHandle[] {
     return this.nodes.filter((node) => node.isRunning)
   }
 
   async add(own: NodeOptions = {}): Promise<EmbeddedNode> {
-    const seeds = this.#alive.slice(0, NODES_MAX).map(({ busAddress }) => busAddress)
+    const seeds = this.#alive()
+      .slice(0, NODES_MAX)
+      .map(({ busAddress }) => busAddress)
     if (this.#closing !== undefined || seeds.length === 0) throw new Error('the mesh is closed')
-    if (this.#alive.some(({ name }) => name === own.id)) throw new TypeError(`id: ${own.id} is still running`)
+    if (this.#alive().some(({ name }) => name === own.id))
+      throw new TypeError(`id: ${own.id} is still running`)
     const index = this.#nextIndex++
     // An edge node inherits the options of the mesh, except those for storing data.
     const inherited = own.edge
@@ -219,7 +222,7 @@ class MeshHandle implements EmbeddedMesh<number> {
   close(): Promise<void> {
     this.#closing ??= Promise.allSettled(this.#additions).then(async () => {
       const own = new Set(this.nodes.map(({ busAddress }) => busAddress))
-      const hasOthers = this.#alive.some(({ peers }) => peers.some((address) => !own.has(address)))
+      const hasOthers = this.#alive().some(({ peers }) => peers.some((address) => !own.has(address)))
       if (hasOthers) for (const node of this.nodes) await node.close()
       else await Promise.all(this.nodes.map((node) => node.kill()))
     })

@@ -72,19 +72,19 @@ export class LiveImport {
 
   async run(): Promise<string> {
     await this.#findPrimaries()
-    const following = this.#replicas.map((replica) => replica.run())
+    const following = this.#replicas().map((replica) => replica.run())
     return (await Promise.race([this.#copyAndCutOver(), this.#watch(), ...following])) as string
   }
 
   /** Also unpauses the source if the cutover failed. */
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const replica of this.#replicas) replica.stop()
+    for (const replica of this.#replicas()) replica.stop()
     if (this.#isPaused) await this.#broadcast('CLIENT', 'UNPAUSE').catch(() => {})
     for (const { server } of this.#primaries) server.close()
   }
 
-  get #replicas(): RedisReplica[] {
+  #replicas(): RedisReplica[] {
     return this.#primaries.flatMap(({ replica }) => replica ?? [])
   }
 
@@ -133,7 +133,7 @@ export class LiveImport {
       await sleep(POLL_INTERVAL_MS, undefined, { ref: false })
       if (this.#isPaused) await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
       await this.#assertLayout()
-      this.#lagBytes = sum(await Promise.all(this.#replicas.map((replica) => replica.lag())))
+      this.#lagBytes = sum(await Promise.all(this.#replicas().map((replica) => replica.lag())))
     }
   }
 
@@ -171,15 +171,15 @@ export class LiveImport {
   }
 
   #statusLine(): string {
-    const writeCount = sum(this.#replicas.map((replica) => replica.writeCount))
-    const dirtyCount = sum(this.#replicas.map(({ dirty }) => dirty.size))
+    const writeCount = sum(this.#replicas().map((replica) => replica.writeCount))
+    const dirtyCount = sum(this.#replicas().map(({ dirty }) => dirty.size))
     const behind = pluralize(this.#lagBytes, 'byte')
     return `Followed ${pluralize(writeCount, 'write')}, ${behind} behind, ${pluralize(dirtyCount, 'key')} to copy at the cutover.`
   }
 
   async #cutover(): Promise<string> {
     const { scans, skips } = this.#options
-    const writeCount = (): number => sum(this.#replicas.map((replica) => replica.writeCount))
+    const writeCount = (): number => sum(this.#replicas().map((replica) => replica.writeCount))
     const startMs = performance.now()
     this.#isPaused = true
     const isPaused = await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
@@ -217,7 +217,7 @@ export class LiveImport {
   }
 
   #catchUp(): Promise<unknown> {
-    return Promise.all(this.#replicas.map((replica) => replica.catchUp()))
+    return Promise.all(this.#replicas().map((replica) => replica.catchUp()))
   }
 
   /** Returns the source's key count per database. */

@@ -100,13 +100,13 @@ export class RaftLog implements History {
   positionAt(index: number): Position {
     const term = termAt(this, index)
     if (term === undefined)
-      assertionFailed('The term of this index must be known.', { index, ...this.#state })
+      assertionFailed('The term of this index must be known.', { index, ...this.#state() })
     return { term, index }
   }
 
   entryAt(index: number): Entry {
     const entry = this.#entries[index - this.#offset - 1]
-    if (!entry) assertionFailed('The log must have this entry.', { index, ...this.#state })
+    if (!entry) assertionFailed('The log must have this entry.', { index, ...this.#state() })
     return entry
   }
 
@@ -142,7 +142,7 @@ export class RaftLog implements History {
   append(entry: Entry): void {
     const { index, term } = entry
     if (index !== this.lastIndex + 1 || term < this.last.term)
-      assertionFailed('An entry must directly follow the last one.', { index, term, ...this.#state })
+      assertionFailed('An entry must directly follow the last one.', { index, term, ...this.#state() })
     const position = { term, index }
     if (term > this.last.term) this.terms.push(position)
     this.last = position
@@ -155,7 +155,7 @@ export class RaftLog implements History {
   }
 
   commitThrough(index: number): void {
-    if (index > this.lastIndex) assertionFailed('A committed entry must exist.', { index, ...this.#state })
+    if (index > this.lastIndex) assertionFailed('A committed entry must exist.', { index, ...this.#state() })
     while (this.commitIndex < index)
       this.#committedSeal = sealAfter(this.entryAt(++this.commitIndex), this.#committedSeal)
   }
@@ -205,7 +205,7 @@ export class RaftLog implements History {
       this.terms.shift()
   }
 
-  get #state() {
+  #state() {
     return { baseIndex: this.baseIndex, commitIndex: this.commitIndex, lastIndex: this.lastIndex }
   }
 }

@@ -133,7 +133,7 @@ export class Primary implements Appender, MemberHealth {
     if (!this.#state.configuration.isCommitted) return false
     const obstacle = this.writeObstacle
     if (obstacle !== null && obstacle !== 'backpressure') return false
-    return !this.#hasAdvancingSync
+    return !this.#hasAdvancingSync()
   }
 
   get areAllVotersReplicating(): boolean {
@@ -235,7 +235,7 @@ export class Primary implements Appender, MemberHealth {
       target !== host.self && configuration.voters.includes(target) && this.isCaughtUp(target)
     if (!isEligible || this.#transfer !== null || seal !== null) return false
     // The last entries must commit first, or a distant primary would keep its role for as long as clients write.
-    const deadlineMs = host.monotonicMs() + this.#quorumRoundTripMs + TIMINGS.transferTimeoutMs
+    const deadlineMs = host.monotonicMs() + this.#quorumRoundTripMs() + TIMINGS.transferTimeoutMs
     this.#transfer = { target, deadlineMs, isTakeOverSent: false }
     return true
   }
@@ -290,7 +290,7 @@ export class Primary implements Appender, MemberHealth {
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
     if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
       this.#transferToPreferred(nowMs)
-    if (!this.#isStuck) this.#lastProgress = { index: this.#state.log.lastIndex, atMs: nowMs }
+    if (!this.#isStuck()) this.#lastProgress = { index: this.#state.log.lastIndex, atMs: nowMs }
     this.antiEntropy.tick(nowMs)
     const { throttleMsMax } = this.#state.host.limits
     for (const progress of this.#followers.values()) {
@@ -313,14 +313,14 @@ export class Primary implements Appender, MemberHealth {
    * Whether this primary should hand over, but commits nothing although its links work. A transfer needs acks, so stepping down is
    * its only way to make room, as with CheckQuorum in etcd. It stays while a sync advances, which may be what the commit waits for.
    */
-  get #isStuck(): boolean {
+  #isStuck(): boolean {
     const { descriptor, host, log } = this.#state
     if (log.commitIndex >= this.#lastProgress.index || !this.isClaiming || this.hasLeaseHolders) return false
-    return !this.#hasAdvancingSync && host.membership.desiredOwners(descriptor)[0] !== this.#nodeId
+    return !this.#hasAdvancingSync() && host.membership.desiredOwners(descriptor)[0] !== this.#nodeId
   }
 
   /** The round trip to the farthest voter of the nearest quorum that is replicating, or 0 if there is none. */
-  get #quorumRoundTripMs(): number {
+  #quorumRoundTripMs(): number {
     const { configuration, host } = this.#state
     const nearnessOf = (voter: Member): number =>
       this.isReplicating(voter) ? -host.membership.roundTripMs(nodeOf(voter)) : Number.NEGATIVE_INFINITY
@@ -328,7 +328,7 @@ export class Primary implements Appender, MemberHealth {
     return Number.isFinite(roundTripMs) ? roundTripMs : 0
   }
 
-  get #hasAdvancingSync(): boolean {
+  #hasAdvancingSync(): boolean {
     return this.#followers.values().some(({ advancingSync }) => advancingSync !== null)
   }
 
@@ -420,7 +420,7 @@ export class Primary implements Appender, MemberHealth {
 
   #reconfigure(): void {
     const state = this.#state
-    if (!state.configuration.isCommitted && this.#isBarrierReached)
+    if (!state.configuration.isCommitted && this.#isBarrierReached())
       this.#change({ isCommitted: true, committedTerm: state.term })
     const { awaitsSecondCopy, isCommitted, voters } = state.configuration
     const hasSecondCopy = isCommitted && voters.length > 1
@@ -449,7 +449,7 @@ export class Primary implements Appender, MemberHealth {
       this.#unconfirmedWrites = 'allowed'
   }
 
-  get #isBarrierReached(): boolean {
+  #isBarrierReached(): boolean {
     const barrier = this.#barrier
     const hasReached = (voter: Member): boolean =>
       this.matchIndexOf(voter) >= barrier.index && this.#hasStamp(voter, barrier)

@@ -128,7 +128,7 @@ export class Progress {
   }
 
   get advancingSync(): SyncSender | null {
-    return this.#isAdvancing ? this.#sync : null
+    return this.#isAdvancing() ? this.#sync : null
   }
 
   /**
@@ -136,13 +136,13 @@ export class Progress {
    * behind the log and restart forever, and so would a member that is persistently slow.
    */
   get neededAfterIndex(): number | null {
-    if (!this.#isAdvancing) return null
+    if (!this.#isAdvancing()) return null
     if (this.#sync !== null) return this.#sync.answeredIndex
     const isHabituallySlow = this.#state.host.monotonicMs() - this.#overrunsMs[0] < TIMINGS.overrunWindowMs
     return this.mode === 'replicate' && isHabituallySlow ? this.matchIndex : null
   }
 
-  get #isAdvancing(): boolean {
+  #isAdvancing(): boolean {
     return this.#state.host.monotonicMs() - this.#lastProgressMs < TIMINGS.stallMs
   }
 
@@ -239,12 +239,12 @@ export class Progress {
     const isLagging = this.#sentSequence - this.confirmedSequence >= SEQUENCE_LAG_MAX
     const isConfirmationWanted = isVoter && !isLagging && this.#sentSequence < this.#primary.wantedSequence
     if (this.#isAppendDue || isConfirmationWanted || this.#sent.isClaim !== this.#primary.isClaiming)
-      this.#sendAppend(this.mode === 'probe' ? this.#probeEntries : NO_ENTRIES)
+      this.#sendAppend(this.mode === 'probe' ? this.#probeEntries() : NO_ENTRIES)
     if (this.mode === 'sync' && this.#state.isWhole && !isWithdrawn) this.#flushSync()
   }
 
   /** After an election, most members lack only `start`. Sending it at once saves a round trip of the failover. */
-  get #probeEntries(): readonly Entry[] {
+  #probeEntries(): readonly Entry[] {
     const { log } = this.#state
     const last = log.lastIndex > log.commitIndex ? log.entryAt(log.lastIndex) : null
     return last?.kind === 'start' ? [last] : NO_ENTRIES

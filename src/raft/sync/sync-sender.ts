@@ -110,7 +110,7 @@ export class SyncSender {
     return (
       this.#failedEnds >= FAILED_ENDS_MAX ||
       (this.#transfer !== null && this.#failedTransfers >= PAUSE_WRITERS_AT_FAILURES) ||
-      this.#backlogBytes > PAUSE_WRITERS_AT_BACKLOG * host.limits.logBytes ||
+      this.#backlogBytes() > PAUSE_WRITERS_AT_BACKLOG * host.limits.logBytes ||
       this.#keysToSend.size > PAUSE_WRITERS_AT_FRAMES * host.limits.keysPerMessage ||
       log.bytesAfter(this.answeredIndex) > LAG_WINDOWS_MAX * windowBytesOf(host.limits)
     )
@@ -120,13 +120,13 @@ export class SyncSender {
   get isOverrun(): boolean {
     const { host, log } = this.#state
     if (this.answeredIndex < log.baseIndex) return true
-    if (this.#backlogBytes > RESTART_AT_BACKLOG * host.limits.logBytes) return true
+    if (this.#backlogBytes() > RESTART_AT_BACKLOG * host.limits.logBytes) return true
     // If nothing commits without this member, another attempt would stream the same entries, and fail in the same way.
     if (log.commitIndex === this.#startIndex) return false
     return this.#keysToSend.size - this.#ownKeyCount > RESTART_AT_FRAMES * host.limits.keysPerMessage
   }
 
-  get #backlogBytes(): number {
+  #backlogBytes(): number {
     return this.#transfer?.backlogBytes ?? 0
   }
 
@@ -232,7 +232,7 @@ export class SyncSender {
     const frames = this.#unanswered
     // Entries do not count against the data frames' share of the window, so that they cannot starve the comparison.
     let dataCount = frames.filter(({ kind }) => kind !== 'entries').length
-    for (; dataCount < inFlightMessages && !this.#isWaiting; dataCount++) {
+    for (; dataCount < inFlightMessages && !this.#isWaiting(); dataCount++) {
       const frame = pacing === null ? this.#nextDataFrame() : this.#nextPacedFrame(pacing)
       if (frame === null) break
       // Other frames describe the store, which is at the end of the log.
@@ -241,11 +241,11 @@ export class SyncSender {
       for (const key of keysCompletedBy(frame))
         this.#imagesInStream.set(key, this.#answeredCount + frames.length)
     }
-    if (!this.#isWaiting) this.#appendEntries(inFlightMessages)
+    if (!this.#isWaiting()) this.#appendEntries(inFlightMessages)
   }
 
   /** What follows `begin` and `end` depends on the reply. */
-  get #isWaiting(): boolean {
+  #isWaiting(): boolean {
     const kind = this.#unanswered.at(-1)?.kind
     return kind === 'begin' || kind === 'end'
   }

@@ -279,7 +279,7 @@ export class Replay {
     return applySlice(this.#space, isFirst ? 0 : ref, slice) ? 'applied' : 'base-mismatch'
   }
 
-  get #keepsSource(): boolean {
+  #keepsSource(): boolean {
     return this.#args.bytes[this.#args.ends[2]! - 1] === 1
   }
 
@@ -298,10 +298,10 @@ export class Replay {
     if (!isSourceCurrent || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return 'base-mismatch'
     if (ref !== 0) space.remove(ref)
     const { database, keyEnd, keyStart } = this
-    const created = this.#keepsSource
+    const created = this.#keepsSource()
       ? copyEntry(space, source, database, bytes, keyStart, keyEnd)
       : space.transfer(source, database, bytes, keyStart, keyEnd)
-    if (!this.#keepsSource) space.removeUnstamped(source, 'moved')
+    if (!this.#keepsSource()) space.removeUnstamped(source, 'moved')
     space.changed(created)
     return 'applied'
   }

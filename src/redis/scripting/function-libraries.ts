@@ -84,7 +84,7 @@ export class FunctionLibraries {
     return this.#libraryNames.size
   }
 
-  get #keptBytesMax(): number {
+  #keptBytesMax(): number {
     return this.#limits.memoryBytesMax / 2
   }
 
@@ -113,7 +113,7 @@ export class FunctionLibraries {
     const replaced =
       policy === 'FLUSH' ? existing : libraries.flatMap(({ name }) => this.#libraries.get(name) ?? [])
     const moreKeptBytes = sum(libraries, keptBytesOf) - sum(replaced, keptBytesOf)
-    if (moreKeptBytes > 0 && sum(existing, keptBytesOf) + moreKeptBytes > this.#keptBytesMax)
+    if (moreKeptBytes > 0 && sum(existing, keptBytesOf) + moreKeptBytes > this.#keptBytesMax())
       return LIBRARY_MEMORY_EXCEEDED
     const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : sum(replaced, bytesOf)
     if (!this.catalog.tryReserve(sum(libraries, bytesOf) - freedBytes)) return CATALOG_FULL
@@ -159,7 +159,7 @@ export class FunctionLibraries {
       const library = this.#load(source)
       if (typeof library === 'string') return library
       keptBytes += keptBytesOf(library)
-      if (keptBytes > this.#keptBytesMax) return LIBRARY_MEMORY_EXCEEDED
+      if (keptBytes > this.#keptBytesMax()) return LIBRARY_MEMORY_EXCEEDED
       libraries.push(library)
     }
     return libraries
@@ -170,7 +170,7 @@ export class FunctionLibraries {
     const failure = this.#failures.get(name)
     if (failure?.memoryBytesMax === memoryBytesMax) return failure.error
     const library =
-      contents.keptBytes > this.#keptBytesMax ? LIBRARY_MEMORY_EXCEEDED : this.#load(source, contents)
+      contents.keptBytes > this.#keptBytesMax() ? LIBRARY_MEMORY_EXCEEDED : this.#load(source, contents)
     if (typeof library !== 'string') return this.#keep(library)
     this.#log.warning('cannot load a function library of another node', { library: name, error: library })
     this.#failures.set(name, { error: library, memoryBytesMax })
@@ -189,7 +189,7 @@ export class FunctionLibraries {
     let deadlineUs: number | undefined
     const loaded = lua.engine().loadLibrary(body, {
       // The same on every node, whatever it has loaded so far.
-      limits: { ...this.#limits, keptBytes: this.#keptBytesMax },
+      limits: { ...this.#limits, keptBytes: this.#keptBytesMax() },
       isMeasured: accepted === undefined,
       log: (args) => logForScript(this.#log, args),
       interruption: () => {
@@ -208,7 +208,7 @@ export class FunctionLibraries {
 
   /** Unloads the other libraries if this one does not fit, which can happen if the primary has a higher limit. */
   #keep(library: LoadedLibrary): LoadedLibrary {
-    if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax) this.#unloadAll()
+    if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax()) this.#unloadAll()
     this.#loaded.set(library.name, library)
     this.#limits.keptBytes += keptBytesOf(library)
     if (this.#baseBytes === Number.POSITIVE_INFINITY) this.#growthBytes('none')

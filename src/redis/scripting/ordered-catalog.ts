@@ -67,17 +67,17 @@ export class OrderedCatalog {
   claim(term: PrimaryTerm): void {
     const order = compare(this.position.slice(1), term)
     if (order > 0) this.beginEra(term)
-    else if (order < 0) this.#moveTo([this.era, ...term, this.#index + 1])
+    else if (order < 0) this.#moveTo([this.era, ...term, this.#index() + 1])
   }
 
   /** Makes this copy replace all others of its era, whatever their terms. */
   beginEra(term: PrimaryTerm): void {
-    this.#moveTo([this.era + 1, ...term, this.#index + 1])
+    this.#moveTo([this.era + 1, ...term, this.#index() + 1])
   }
 
   put(name: string, source: string | null, contents?: LibraryContents): void {
     this.#moveTo(this.#nextPosition())
-    this.#store({ name, source, contents, version: this.#index })
+    this.#store({ name, source, contents, version: this.#index() })
   }
 
   flush(): void {
@@ -94,7 +94,7 @@ export class OrderedCatalog {
     const { position } = this
     const isInReach =
       known !== undefined && isSameTerm(known, position) && known[4] >= this.#completeSinceIndex
-    const sinceIndex = isInReach && known[4] <= this.#index ? known[4] : 0
+    const sinceIndex = isInReach && known[4] <= this.#index() ? known[4] : 0
     const entries = this.entries().filter(({ version }) => sinceIndex === 0 || version > sinceIndex)
     return { position, sinceIndex, entries }
   }
@@ -103,7 +103,7 @@ export class OrderedCatalog {
   apply({ entries, position, sinceIndex }: CatalogUpdate): boolean {
     if (compare(position, this.position) <= 0) return true
     if (sinceIndex === 0) this.replace(position, entries)
-    else if (!isSameTerm(position, this.position) || sinceIndex > this.#index) return false
+    else if (!isSameTerm(position, this.position) || sinceIndex > this.#index()) return false
     else {
       this.#moveTo(position)
       for (const entry of entries) this.#adopt(entry)
@@ -113,7 +113,7 @@ export class OrderedCatalog {
 
   replace(position: CatalogPosition, entries: readonly CatalogEntry[]): void {
     this.#moveTo(position)
-    this.#completeSinceIndex = this.#index
+    this.#completeSinceIndex = this.#index()
     const names = new Set(entries.map(({ name }) => name))
     for (const name of this.#entries.keys()) {
       if (names.has(name)) continue
@@ -123,7 +123,7 @@ export class OrderedCatalog {
     for (const entry of entries) this.#adopt(entry)
   }
 
-  get #index(): number {
+  #index(): number {
     return this.position[4]
   }
 
@@ -150,7 +150,7 @@ export class OrderedCatalog {
     if (entry.source === null) this.#tombstones.add(entry.name)
     if (this.#tombstones.size > this.tombstonesMax) {
       for (const name of this.#tombstones) this.#remove(name)
-      this.#completeSinceIndex = this.#index
+      this.#completeSinceIndex = this.#index()
     }
     this.#observer.onChanged(entry.name, entry.source, entry.contents)
   }

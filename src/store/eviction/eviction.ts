@@ -168,17 +168,17 @@ export class Eviction {
 
   /** Whether a write must call `makeRoom` first. */
   get isNeeded(): boolean {
-    return this.#space.usedBytes() > this.#targetBytes
+    return this.#space.usedBytes() > this.#targetBytes()
   }
 
   /** The usage above which keys are evicted. */
-  get #targetBytes(): number {
+  #targetBytes(): number {
     return Math.min(this.settings.maxmemoryBytes || Number.POSITIVE_INFINITY, this.#replicaLimitBytes)
   }
 
   /** Returns false if this node is still full. A replica that is still full reports that itself. */
   makeRoom(): boolean {
-    return !this.isNeeded || this.reclaimMemory() || !this.isOverLimit() || this.#canEvictLater
+    return !this.isNeeded || this.reclaimMemory() || !this.isOverLimit() || this.#canEvictLater()
   }
 
   /** Eviction is disabled during an import, which must fail rather than lose keys when the mesh is full. */
@@ -200,7 +200,7 @@ export class Eviction {
    * A full cache is slightly over its limit most of the time, and nobody can evict during a failover or while the link to the
    * primary is down. That must not make writes fail, as long as the excess is small.
    */
-  get #canEvictLater(): boolean {
+  #canEvictLater(): boolean {
     const isExcessSmall = this.#space.usedBytes() <= withOvershoot(this.settings.maxmemoryBytes)
     return this.remote !== null && isExcessSmall && this.mayEvict && this.#hasCandidates()
   }
@@ -212,7 +212,7 @@ export class Eviction {
   reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
     if (!this.mayEvict) return this.#freeDeleted()
     this.#stopOvershoot()
-    if (this.remote !== null && this.#space.usedBytes() > this.#targetBytes * TOLERATED_RATIO)
+    if (this.remote !== null && this.#space.usedBytes() > this.#targetBytes() * TOLERATED_RATIO)
       for (let done = 0; done < URGENT_EVICTIONS && this.#evictOne(); done++);
     for (let done = 0; done < evictionsMax; done++) {
       const excessBytes = this.#excessBytes()
@@ -231,7 +231,7 @@ export class Eviction {
    */
   #stopOvershoot(): void {
     const space = this.#space
-    const bytesMax = Math.max(withOvershoot(this.#targetBytes), this.#toleratedBytes)
+    const bytesMax = Math.max(withOvershoot(this.#targetBytes()), this.#toleratedBytes)
     while (space.usedBytes() > bytesMax && (space.entries.large.lazyFree.step() || this.#evictOne()));
     this.#toleratedBytes = space.usedBytes()
   }
@@ -253,7 +253,7 @@ export class Eviction {
 
   /** Bytes above the limit that remain once other primaries have freed what they were asked to. */
   #excessBytes(): number {
-    return this.#space.usedBytes() - (this.remote?.pendingBytes ?? 0) - this.#targetBytes
+    return this.#space.usedBytes() - (this.remote?.pendingBytes ?? 0) - this.#targetBytes()
   }
 
   /** Evicts one entry, locally or at its primary. Slots are chosen in proportion to the number of keys held here. */

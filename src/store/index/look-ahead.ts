@@ -76,19 +76,19 @@ export class LookAhead {
   }
 
   /** A small store is in the CPU caches anyway. */
-  get #isUseful(): boolean {
+  #isUseful(): boolean {
     return this.#entries.arena.usedBytes >= CACHED_BYTES
   }
 
   /** Call once per request batch or frame. Returns true if its keys should be scanned and passed to `expect`. */
   shouldScan(): boolean {
-    if (this.#batchesWithoutScan === 0) return this.#isUseful
+    if (this.#batchesWithoutScan === 0) return this.#isUseful()
     this.#batchesWithoutScan--
     return false
   }
 
   expect(requests: ExpectedRequests): void {
-    if (!this.#isUseful) return
+    if (!this.#isUseful()) return
     const { bytes, starts, ends, count } = requests
     const { keys } = this
     keys.begin(bytes!, starts, ends, count)
@@ -102,7 +102,7 @@ export class LookAhead {
   /** Like `expect`, for the keys of one request that is about to run: its first argument, and every `step`-th after it. */
   expectKeys({ bytes, count, ends, starts }: RequestArgs, step: number): void {
     const keyCount = Math.min(Math.floor((count - 1) / step), EXPECTED_SPANS_MAX)
-    if (keyCount === 1 || bytes.length > REQUEST_BYTES_MAX || !this.#isUseful) return
+    if (keyCount === 1 || bytes.length > REQUEST_BYTES_MAX || !this.#isUseful()) return
     this.keys.begin(bytes, starts, ends, keyCount, 1, step)
     this.#readEntries(bytes)
   }

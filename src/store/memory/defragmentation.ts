@@ -133,7 +133,7 @@ export class Defragmentation {
     } while (this.#monotonicUs() < untilUs)
   }
 
-  get #usedBytes(): number {
+  #usedBytes(): number {
     const { arena, entries, index } = this.#space
     return arena.usedBytes + index.arena.usedBytes + entries.outsideBytes
   }
@@ -144,7 +144,7 @@ export class Defragmentation {
       if (this.effortPercent !== 0) this.#end(nowUs)
       return
     }
-    const wastePercent = (this.wasteBytes * 100) / Math.max(1, this.#usedBytes)
+    const wastePercent = (this.wasteBytes * 100) / Math.max(1, this.#usedBytes())
     if (this.effortPercent === 0) {
       if (nowUs < this.#cooldownUntilUs) return
       if (wastePercent < thresholdLowerPercent || this.wasteBytes < ignoreBytes) return

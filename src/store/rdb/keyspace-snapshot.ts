@@ -91,11 +91,11 @@ export class KeyspaceSnapshot implements SnapshotHooks {
   /** Returns the next chunk, or the error. */
   read(keysMax = SCAN_KEYS): SnapshotChunk | string {
     const output = this.#output
-    for (let keyCount = 0; this.#isScanning && keyCount < keysMax && output.length < SCAN_BYTES;)
+    for (let keyCount = 0; this.#isScanning() && keyCount < keysMax && output.length < SCAN_BYTES;)
       keyCount += this.#scan(SCAN_BYTES - output.length)
     if (this.error !== undefined) return this.error
     const bytes = output.take(CHUNK_BYTES_MAX)
-    return { bytes, isLast: !this.#isScanning && output.length === 0 }
+    return { bytes, isLast: !this.#isScanning() && output.length === 0 }
   }
 
   fail(error: string): void {
@@ -125,13 +125,13 @@ export class KeyspaceSnapshot implements SnapshotHooks {
   }
 
   beforeClear(): void {
-    while (this.#isScanning) {
+    while (this.#isScanning()) {
       this.#scan(SCAN_BYTES)
       this.#checkLimit()
     }
   }
 
-  get #isScanning(): boolean {
+  #isScanning(): boolean {
     return this.#cursorSlot < SLOT_COUNT
   }
 
@@ -151,7 +151,7 @@ export class KeyspaceSnapshot implements SnapshotHooks {
     for (const ref of refs) this.#writeIfPending(ref)
     this.#cursorHash = nextHash
     if (nextHash === 0) this.#cursorSlot++
-    if (!this.#isScanning && this.#pendingCount !== 0) this.fail(MISCOUNTED)
+    if (!this.#isScanning() && this.#pendingCount !== 0) this.fail(MISCOUNTED)
     return refs.length
   }
 

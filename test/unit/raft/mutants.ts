@@ -256,7 +256,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'NO_BARRIER',
-    edits: [['primary/primary.ts', ' && this.#isBarrierReached', '']],
+    edits: [['primary/primary.ts', ' && this.#isBarrierReached()', '']],
     test: ['members', 'the voters change again only after'],
   },
   {
@@ -543,7 +543,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a new member drops its copy',
-    edits: [['follower.ts', 'this.#mayReplacePredecessor) return', 'false) return']],
+    edits: [['follower.ts', 'this.#mayReplacePredecessor()) return', 'false) return']],
     test: ['disks', 'a new member keeps its copy'],
   },
   {

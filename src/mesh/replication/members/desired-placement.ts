@@ -119,7 +119,7 @@ export class DesiredPlacement {
     this.#fitness.clear()
     const isPlaced = members.isUp || members.agreed.get(selfId)?.status === 'leaving'
     const nowMs = clock.monotonicMs()
-    const awaitsReadmission = this.#awaitsReadmission
+    const awaitsReadmission = this.#awaitsReadmission()
     if (!isPlaced || !awaitsReadmission) this.#unheldMs = nowMs
     const isHeld = awaitsReadmission && nowMs - this.#unheldMs < this.limits.readmissionMsMax
     if (!isPlaced || isHeld || members.placement === this.#desired?.placement) return
@@ -133,7 +133,7 @@ export class DesiredPlacement {
   }
 
   /** Rule 2. */
-  get #awaitsReadmission(): boolean {
+  #awaitsReadmission(): boolean {
     const { members, shards } = this.#deps
     if (shards.all.length <= 1) return false
     const known = [...(this.#desired?.placement.members ?? []), ...shards.members.map(nodeOf)]

@@ -52,8 +52,8 @@ export class MemberDirectory implements Membership {
   get expectedNodes(): NodeId[] {
     const known = new Set([
       ...this.#dataNodes,
-      ...this.#formerNodes.filter((id) => !this.#abandoned.has(id)),
-      ...this.#configuredMembers.map(nodeOf),
+      ...this.#formerNodes().filter((id) => !this.#abandoned.has(id)),
+      ...this.#configuredMembers().map(nodeOf),
     ])
     return [...known].filter((id) => id !== UNKNOWN_NODES && !this.hasDeparted(id))
   }
@@ -176,7 +176,7 @@ export class MemberDirectory implements Membership {
     const wasListed = this.#dataNodes.includes(nodeId)
     this.#dataNodes = this.#dataNodes.filter((id) => id !== nodeId)
     // An operator who gives up a voter accepts fewer copies, and need not also forget every node that failed before it.
-    if (this.#membersAt(nodeId).length > 0) this.#abandoned = new Set(this.#formerNodes)
+    if (this.#membersAt(nodeId).length > 0) this.#abandoned = new Set(this.#formerNodes())
     return wasListed
   }
 
@@ -193,12 +193,12 @@ export class MemberDirectory implements Membership {
     this.desired.refresh()
     if (agreed.size > 0) {
       // If the descriptors seem to be lost, a removed node may be the one that has them.
-      const former = shards.sole?.state.configuration.voters.length === 0 ? this.#formerNodes : []
+      const former = shards.sole?.state.configuration.voters.length === 0 ? this.#formerNodes() : []
       this.#dataNodes = [...agreed.keys(), ...former].filter((id) => !this.#isAddressTaken(id))
     }
     const isSilent = (member: Member): boolean =>
       nodeOf(member) !== selfId && linkedMember(nodeOf(member)) === undefined && !hasDisk(member)
-    this.#silentMembers = Map.groupBy(this.#configuredMembers.filter(isSilent), (member) =>
+    this.#silentMembers = Map.groupBy(this.#configuredMembers().filter(isSilent), (member) =>
       this.#addressOf(member),
     )
     const isStaying = (id: NodeId): boolean => id !== selfId && !members.isLeaving(id)
@@ -206,13 +206,13 @@ export class MemberDirectory implements Membership {
     this.#needsSecondCopy = members.replicationFactor > 1 && mayHaveOthers
   }
 
-  get #configuredMembers(): readonly Member[] {
+  #configuredMembers(): readonly Member[] {
     return this.#deps.shards.members
   }
 
   /** The voters and learners at this node. */
   #membersAt(nodeId: NodeId): Member[] {
-    return this.#configuredMembers.filter((member) => nodeOf(member) === nodeId)
+    return this.#configuredMembers().filter((member) => nodeOf(member) === nodeId)
   }
 
   /** Gossip's address may be that of an earlier process, so it serves only for a node that this one has never had a link to. */
@@ -238,7 +238,7 @@ export class MemberDirectory implements Membership {
   }
 
   /** The nodes that gossip has removed because they were unreachable. */
-  get #formerNodes(): NodeId[] {
+  #formerNodes(): NodeId[] {
     const { formerMembers } = this.#deps.members.membership.generation.agreement
     return formerMembers.filter(({ hasLeft }) => !hasLeft).map(({ id }) => id)
   }

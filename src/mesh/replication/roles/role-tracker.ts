@@ -84,7 +84,7 @@ export class RoleTracker {
 
   /** The node that has announced itself as the primary of the first slot. */
   get announcedPrimaryId(): string | undefined {
-    return this.#trustedNotices.findLast(({ slots }) => slots.first === 0)?.primaryId
+    return this.#trustedNotices().findLast(({ slots }) => slots.first === 0)?.primaryId
   }
 
   routeAt(slot: number): ShardRoute {
@@ -107,7 +107,7 @@ export class RoleTracker {
     const isFull = scope === 'all' || this.#needsFullUpdate || host.shards.all !== this.#shards
     this.#needsFullUpdate = false
     const hasNewRoutes = isFull && this.#replaceRoutes()
-    let isUrgent = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged))
+    let isUrgent = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged()))
     for (const route of this.routes) {
       const { isLed } = route
       const mayHaveChanged = isFull || isLed || (scope !== undefined && route.shard === scope)
@@ -145,7 +145,7 @@ export class RoleTracker {
     return !before.voterIds.includes(selfId) && !route.voterIds.includes(selfId)
   }
 
-  get #hasModeChanged(): boolean {
+  #hasModeChanged(): boolean {
     const { members, roles } = this.#deps
     const isSinglePrimary = this.routes.length === 1 && !isShardedEpoch(members.epoch)
     return isSinglePrimary !== roles.isSinglePrimary
@@ -185,7 +185,7 @@ export class RoleTracker {
     const haveVotersChanged = table !== roles.table
 
     for (const { shard } of resumed) this.#listeners.beforeServing(shard!)
-    if (this.#hasModeChanged) roles.isSinglePrimary = !roles.isSinglePrimary
+    if (this.#hasModeChanged()) roles.isSinglePrimary = !roles.isSinglePrimary
     roles.follow(
       table,
       routes.map(({ decided }) => decided),
@@ -224,7 +224,7 @@ export class RoleTracker {
 
   /** A notice of an unknown shard takes its slots from the other routes, unless a later notice has some of them. */
   #followNotices(): void {
-    const notices = this.#trustedNotices
+    const notices = this.#trustedNotices()
     for (const [at, { shardId, slots }] of notices.entries()) {
       const { routes } = this
       if (routes.some((route) => route.id === shardId && route.slots.size === slots.size)) continue
@@ -244,7 +244,7 @@ export class RoleTracker {
   }
 
   /** A node that has restarted may briefly be a mesh of its own. */
-  get #trustedNotices(): PrimaryNotice[] {
+  #trustedNotices(): PrimaryNotice[] {
     const { members, notices } = this.#deps
     return notices.received.filter(({ primaryId }) => members.agreed.has(primaryId))
   }

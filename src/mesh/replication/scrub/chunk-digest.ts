@@ -124,7 +124,7 @@ export class ChunkDigester {
     const cursor = new ListCursor()
     cursor.seek(this.#space, ref, first)
     for (let index = first; index < length; index++) {
-      if (this.#isFull) return { position: index, offset: 0 }
+      if (this.#isFull()) return { position: index, offset: 0 }
       this.#element.u32(index)
       this.#addBytes(cursor.buffer, cursor.start, cursor.end)
       this.#endElement()
@@ -142,7 +142,7 @@ export class ChunkDigester {
     const walk = new SortedSetWalk()
     walk.open(this.#space, ref, first, length - first, false)
     for (let rank = first; walk.next(); rank++) {
-      if (this.#isFull) return { position: rank, offset: 0 }
+      if (this.#isFull()) return { position: rank, offset: 0 }
       this.#element.u32(rank)
       // Adding 0 turns -0 into 0, as the packed encoding does.
       this.#element.f64(walk.score + 0)
@@ -181,7 +181,7 @@ export class ChunkDigester {
         )
         this.#addTableElement(ref, element)
       }
-    } while (cursor !== 0 && !this.#isFull)
+    } while (cursor !== 0 && !this.#isFull())
     return cursor === 0 ? undefined : { position: cursor, offset: 0 }
   }
 
@@ -224,7 +224,7 @@ export class ChunkDigester {
     this.#element.u32(stream.groups.size)
     this.#endElement()
     for (let index = chunk.position; chunk.pending === undefined && index < stream.nodes.count; index++) {
-      if (this.#isFull) return { position: index, offset: 0 }
+      if (this.#isFull()) return { position: index, offset: 0 }
       const { base, buffer, first, length } = stream.nodes.at(index)
       this.#addId(first)
       this.#addBytes(buffer, base, base + length)
@@ -241,7 +241,7 @@ export class ChunkDigester {
 
   /** Returns the pending entry at which the next chunk starts, or undefined if the group is done. */
   #addGroup(group: ConsumerGroup, from: StreamId): StreamId | undefined {
-    if (this.#isFull) return from
+    if (this.#isFull()) return from
     const { consumers, pending } = group
     // The chunk that hashes the consumers always includes a pending entry too, which guarantees progress.
     if (from.isZero) {
@@ -266,12 +266,12 @@ export class ChunkDigester {
       this.#element.f64(pending.get(DELIVERY_COUNT))
       this.#endElement()
       hasEntry = pending.next()
-      if (hasEntry && this.#isFull) return pending.readId(id)
+      if (hasEntry && this.#isFull()) return pending.readId(id)
     }
     return undefined
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#coveredBytes >= CHUNK_BYTES
   }
 

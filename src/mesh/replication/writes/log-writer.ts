@@ -87,7 +87,7 @@ export class LogWriter implements EffectRoute {
 
   /** Where the receipt of the current request belongs. */
   get receipts(): ReceiptWriter | null {
-    return this.hasTouched ? this.#lastTouched.receipts : null
+    return this.hasTouched ? this.#lastTouched().receipts : null
   }
 
   /** Whether effects are waiting for the end of the event loop iteration. */
@@ -126,7 +126,7 @@ export class LogWriter implements EffectRoute {
     )
   }
 
-  get #lastTouched(): OpenBatch {
+  #lastTouched(): OpenBatch {
     return this.#touched[this.#touched.length - 1]!
   }
 
@@ -197,13 +197,13 @@ export class LogWriter implements EffectRoute {
 
   /** Makes the next `joinTouched` wait for this batch. */
   touch(batch: OpenBatch): void {
-    if (this.hasTouched && this.#lastTouched === batch) return
+    if (this.hasTouched && this.#lastTouched() === batch) return
     this.hasTouched = true
     const touched = this.#touched
     const at = touched.indexOf(batch)
     if (at === -1) touched.push(batch)
     else {
-      touched[at] = this.#lastTouched
+      touched[at] = this.#lastTouched()
       touched[touched.length - 1] = batch
     }
   }
@@ -222,7 +222,7 @@ export class LogWriter implements EffectRoute {
   /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
   skipCommit(): void {
     if (!this.hasTouched) return
-    const { primary, state } = this.#lastTouched.shard
+    const { primary, state } = this.#lastTouched().shard
     // A single node with `appendonly yes` replies after its disk has the write, as Redis does.
     if (state.configuration.voters.length === 1 && state.host.disk !== null) return
     if (primary?.requestUnconfirmedWrites()) this.forgetTouched()

@@ -83,10 +83,10 @@ export class PendingMessages {
 
   writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
     const { out } = this
-    if (isLogged && this.#mayAppend) return this.#joinOpenBatch()
+    if (isLogged && this.#mayAppend()) return this.#joinOpenBatch()
     const last = this.#queue.at(-1)
     if (last === undefined && out.length === 0) return null
-    if (this.#isStalled || this.#followerBytes + out.length + bytes > FOLLOWER_BYTES_MAX) {
+    if (this.#isStalled() || this.#followerBytes + out.length + bytes > FOLLOWER_BYTES_MAX) {
       this.#releaseFollowers()
       return null
     }
@@ -160,15 +160,15 @@ export class PendingMessages {
       this.#releaseFollowersOf(entry)
     }
     if (primary === null) this.#drop()
-    else if (this.#isStalled) this.#releaseFollowers()
+    else if (this.#isStalled()) this.#releaseFollowers()
   }
 
-  get #role(): ShardRole {
+  #role(): ShardRole {
     return this.#deps.roles.shardAt(this.#shard.descriptor.slots.first)!
   }
 
-  get #isStalled(): boolean {
-    return this.#role.isQuorumLost || this.#role.lacksWriteQuorum
+  #isStalled(): boolean {
+    return this.#role().isQuorumLost || this.#role().lacksWriteQuorum
   }
 
   /** The next primary sends the logged messages, if it has them. */
@@ -177,8 +177,8 @@ export class PendingMessages {
     this.#queue = []
   }
 
-  get #mayAppend(): boolean {
-    return mayWrite(this.#role) && !this.#deps.isUnlogged()
+  #mayAppend(): boolean {
+    return mayWrite(this.#role()) && !this.#deps.isUnlogged()
   }
 
   #positionAt(index: number): MessagePosition {

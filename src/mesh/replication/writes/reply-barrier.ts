@@ -46,7 +46,7 @@ export class Barrier {
 
   /** Prepares a successfully completed barrier for reuse. */
   reset(): void {
-    if (this.#waitingFor !== 0 || this.#hasFailures)
+    if (this.#waitingFor !== 0 || this.#hasFailures())
       assertionFailed('Only a committed barrier may be reused.')
     this.isAwaited = true
     this.#forAll = null
@@ -119,13 +119,13 @@ export class Barrier {
   }
 
   #release(): void {
-    if (this.#hasFailures) this.#owner.onUnconfirmed()
+    if (this.#hasFailures()) this.#owner.onUnconfirmed()
     else this.#owner.onConfirmed()
   }
 
-  get #hasFailures(): boolean {
+  #hasFailures(): boolean {
     if (this.hasUnknownOutcome || this.hasRefusedReads) return true
-    return this.#forAll === null ? false : this.#forAll.#hasFailures
+    return this.#forAll === null ? false : this.#forAll.#hasFailures()
   }
 }
 

@@ -185,7 +185,7 @@ export class RefusedClients {
     this.#refusals.delete(key)
     if (this.count >= this.limits.countMax) return
     this.#refusals.set(key, {
-      gainCount: earlier?.gainCount ?? this.#gainCount,
+      gainCount: earlier?.gainCount ?? this.#gainCount(),
       isFenced: isFenced || earlier?.isFenced === true,
       untilMs: this.#nowMs() + this.limits.keptMs,
     })
@@ -201,11 +201,11 @@ export class RefusedClients {
     if (refusal === undefined) return false
     if (isFirstRetry) return !this.#refusals.delete(key)
     if (refusal.isFenced) return true
-    return this.#roles.isSinglePrimary || refusal.gainCount !== this.#gainCount
+    return this.#roles.isSinglePrimary || refusal.gainCount !== this.#gainCount()
   }
 
   /** Rises whenever this node may begin to accept requests that it has refused. */
-  get #gainCount(): number {
+  #gainCount(): number {
     const { primariesGained, quorumsRegained } = this.#roles.counters
     return primariesGained + quorumsRegained
   }

@@ -273,7 +273,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    */
   get sharedIndex(): number {
     const isComplete =
-      this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayDeferReplies
+      this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayDeferReplies()
     return isComplete ? this.#sharedIndex : 0
   }
 
@@ -524,14 +524,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #sendReplyFrame(replies: Buffer, ends: readonly number[]): void {
     if (ends.length !== this.#count) assertionFailed('Each request of a frame has one reply.')
     const isHeld =
-      !this.#isSentEarly && this.#mayDeferReplies && this.#deferReplies(this.#flow!, replies, ends)
+      !this.#isSentEarly && this.#mayDeferReplies() && this.#deferReplies(this.#flow!, replies, ends)
     response.clear()
     writeReplies(replies, ends, this.#deferred, response)
     this.#end(response.bytes, response.length, isHeld && replies === this.session.writer.bytes)
   }
 
   /** Whether some replies may have to be deferred, because of their size or a full send queue. */
-  get #mayDeferReplies(): boolean {
+  #mayDeferReplies(): boolean {
     const flow = this.#flow
     return flow !== null && (flow.isFull || this.session.writer.length > flow.replyBytes)
   }

@@ -201,7 +201,8 @@ export class ReplyFetcher {
       const queue = fetch.items.size <= SHORT_BACKLOG_COUNT ? this.#short : this.#queued
       queue.push(fetch)
     }
-    while (this.#pendingCount < pendingMax && this.#queuedCount > 0) this.#request(this.#takeQueued(), false)
+    while (this.#pendingCount < pendingMax && this.#queuedCount() > 0)
+      this.#request(this.#takeQueued(), false)
     while (
       this.#pendingCount < pendingMax &&
       this.#awaitingCapacity.length > 0 &&
@@ -212,7 +213,7 @@ export class ReplyFetcher {
     if (this.#awaitingCapacity.length > 0) this.#schedulePoll()
   }
 
-  get #queuedCount(): number {
+  #queuedCount(): number {
     return this.#short.length + this.#queued.length
   }
 
@@ -243,7 +244,7 @@ export class ReplyFetcher {
     if (!canReceive && (fetch.partial === null || inFlight.length > 0)) return this.#backOff(fetch)
     if (fetch.nextBytes > 0 && !isLong && !isClientClosed) return this.#awaitCapacity(fetch)
     if (inFlight.length === 0) this.#pendingCount++
-    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queuedCount)
+    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queuedCount())
     const windowBytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
     const hasCapacity = this.#awaitingCapacity.length === 0 && this.budget.isBelow(heldBytes)
     const allowedBytes = hasCapacity ? windowBytes : chunkBytesMin

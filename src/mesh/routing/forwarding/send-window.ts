@@ -41,22 +41,22 @@ export class SendWindow {
   }
 
   get scale(): number {
-    return this.#tuning.scale
+    return this.#tuning().scale
   }
 
   get resumeRatio(): number {
-    return this.#tuning.resumeRatio
+    return this.#tuning().resumeRatio
   }
 
   get bytesPerSender(): number {
-    return this.#bytes / Math.max(1, this.#senderCount)
+    return this.#bytes() / Math.max(1, this.#senderCount)
   }
 
-  get #tuning(): Tuning {
+  #tuning(): Tuning {
     return this.distanceMs > 0 ? DISTANT : NEARBY
   }
 
-  get #bytes(): number {
+  #bytes(): number {
     return this.#bytesPerInterval || this.#startBytes() * this.scale
   }
 
@@ -64,7 +64,7 @@ export class SendWindow {
     const isFirst = this.#senderCount++ === 0
     this.distanceMs = isFirst ? distanceMs : Math.max(this.distanceMs, distanceMs)
     if (!isFirst) return
-    if (nowMs - this.#sinceMs > this.#tuning.idleResetMs) this.#bytesPerInterval = 0
+    if (nowMs - this.#sinceMs > this.#tuning().idleResetMs) this.#bytesPerInterval = 0
     // No reply can arrive during the first round trip. Counting it would understate the throughput of every burst.
     this.#measureFrom(nowMs + this.distanceMs)
   }
@@ -86,15 +86,15 @@ export class SendWindow {
     const sampleBytes = (this.#repliedBytes * intervalMs) / Math.max(1, elapsedMs)
     if (this.distanceMs > 0) this.#onDistantSample(sampleBytes, isIntervalOver)
     // If everything completed within one interval, that is too short to measure throughput, so grow by a fixed factor.
-    else this.#bytesPerInterval = isIntervalOver ? sampleBytes : this.#bytes * NEARBY_GROWTH
+    else this.#bytesPerInterval = isIntervalOver ? sampleBytes : this.#bytes() * NEARBY_GROWTH
     if (isIntervalOver) this.#measureFrom(nowMs)
   }
 
   #onDistantSample(sampleBytes: number, isIntervalOver: boolean): void {
     // On a long link, even light traffic always has a request in flight. Its rate says nothing about the link's capacity.
     if (!this.#wasLimitReached) return
-    const bytesMin = isIntervalOver ? this.#bytes / DISTANT_STEP_MAX : this.#bytes
-    this.#bytesPerInterval = Math.max(bytesMin, Math.min(this.#bytes * DISTANT_STEP_MAX, sampleBytes))
+    const bytesMin = isIntervalOver ? this.#bytes() / DISTANT_STEP_MAX : this.#bytes()
+    this.#bytesPerInterval = Math.max(bytesMin, Math.min(this.#bytes() * DISTANT_STEP_MAX, sampleBytes))
   }
 
   #measureFrom(nowMs: number): void {

@@ -191,11 +191,11 @@ export class PubsubBroadcaster implements Broadcaster {
   // Broadcaster implementation.
 
   tryRegister(): boolean {
-    return this.#mayBroadcast && this.#registration.use(this.#deps.clock.monotonicMs())
+    return this.#mayBroadcast() && this.#registration.use(this.#deps.clock.monotonicMs())
   }
 
   get witnessSlot(): number | undefined {
-    return this.#mayBroadcast ? this.witnesses.slot : undefined
+    return this.#mayBroadcast() ? this.witnesses.slot : undefined
   }
 
   /** A script or transaction cannot wait for the registration, so it is enough that it is about to be granted. */
@@ -211,7 +211,7 @@ export class PubsubBroadcaster implements Broadcaster {
     const term = this.#updateTerm()
     const pending = log.writerFor(isLogged, bytes)
     if (!isLogged || pending === null) this.tryRegister()
-    const isDeferred = pending !== null || this.inbox.mustHold(self.id, term) || this.#hasDeferred
+    const isDeferred = pending !== null || this.inbox.mustHold(self.id, term) || this.#hasDeferred()
     writeMessage(pending ?? this.#writerFor(bytes, isDeferred), args, isShard)
     this.streams.onPublished(session, bytes)
     return isDeferred
@@ -235,11 +235,11 @@ export class PubsubBroadcaster implements Broadcaster {
     this.monitorLines.add(line)
   }
 
-  get #mayBroadcast(): boolean {
+  #mayBroadcast(): boolean {
     return this.#deps.broadcastsMessages && !this.#isLeaving
   }
 
-  get #hasDeferred(): boolean {
+  #hasDeferred(): boolean {
     return this.#isOpenDeferred && this.#open.length > 0
   }
 

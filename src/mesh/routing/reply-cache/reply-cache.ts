@@ -135,7 +135,7 @@ export class ReplyCache {
     this.isOn = this.maxStalenessMs > 0
     const bytesMax = config.number('reply-cache-size')
     if (bytesMax !== this.table.limits.bytesMax)
-      this.#atResize = { reads: this.#readCount, evictions: this.table.counters.evictions }
+      this.#atResize = { reads: this.#readCount(), evictions: this.table.counters.evictions }
     this.table.limits.bytesMax = bytesMax
     // The cache may be turned on in the middle of a turn.
     this.onTurnStart()
@@ -144,7 +144,7 @@ export class ReplyCache {
     this.table.release()
   }
 
-  get #readCount(): number {
+  #readCount(): number {
     return this.#counters.hits + this.#counters.misses
   }
 
@@ -162,7 +162,7 @@ export class ReplyCache {
       ...this.#counters,
       ...counters,
       sinceResize: {
-        reads: this.#readCount - this.#atResize.reads,
+        reads: this.#readCount() - this.#atResize.reads,
         evictions: counters.evictions - this.#atResize.evictions,
       },
       entries: filledCount,

@@ -233,7 +233,7 @@ export class ReplyTable {
 
   evictExcess(): void {
     let chances = SECOND_CHANCES_MAX
-    while (this.bytes > Math.min(this.limits.bytesMax, this.limits.budgetBytes) || this.#isFragmented) {
+    while (this.bytes > Math.min(this.limits.bytesMax, this.limits.budgetBytes) || this.#isFragmented()) {
       const entry = this.#byRequest.get(this.#byRequest.nextToEvict())!
       if (entry.wasHit && chances-- > 0) {
         entry.wasHit = false
@@ -248,7 +248,7 @@ export class ReplyTable {
   }
 
   /** When reply sizes shift, a few hot entries can pin many pages. Each size class is allowed one partial page. */
-  get #isFragmented(): boolean {
+  #isFragmented(): boolean {
     return this.#arena !== null && (this.#arena.pagesInUse - CLASS_COUNT) * PAGE_BYTES > this.limits.bytesMax
   }
 

@@ -51,13 +51,13 @@ export class AllNodes {
     if (session.isForwarded) return refuseOrSignal(session, NOT_PRIMARY)
     if (gather === 'cursor') this.#scan(session, args, cursor)
     else if (!roles.hasAllPrimaries)
-      awaitPrimaryOrRefuse(this.#deps, session, args, this.#slotWithoutPrimary, NOT_SERVED)
+      awaitPrimaryOrRefuse(this.#deps, session, args, this.#slotWithoutPrimary(), NOT_SERVED)
     else if (gather === 'any') this.#pickRandomKey(session)
     else this.#sendRequest(session, spec, args)
     return false
   }
 
-  get #slotWithoutPrimary(): number {
+  #slotWithoutPrimary(): number {
     return Math.max(0, this.#deps.roles.roles.indexOf(NO_PRIMARY))
   }
 

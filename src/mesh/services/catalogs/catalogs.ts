@@ -180,7 +180,7 @@ export class MeshCatalogs {
   }
 
   broadcast(catalog: OrderedCatalog): void {
-    for (const peerId of this.#linkedPeerIds) this.sendChanges(catalog, peerId)
+    for (const peerId of this.#linkedPeerIds()) this.sendChanges(catalog, peerId)
   }
 
   /** Like `share`, for a change that the primary has made and sent to this node. */
@@ -281,7 +281,7 @@ export class MeshCatalogs {
     }
   }
 
-  get #linkedPeerIds(): string[] {
+  #linkedPeerIds(): string[] {
     return [...this.linkedDataNodes, ...this.#edges]
   }
 

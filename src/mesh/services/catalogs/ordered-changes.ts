@@ -74,7 +74,7 @@ export class OrderedChanges implements CatalogOrder {
 
   /** Until the users are known, a change would be applied to those in this node's files. */
   get isPrimary(): boolean {
-    const term = this.#term
+    const term = this.#term()
     return (
       term !== undefined &&
       this.#deps.node.users.isKnown &&
@@ -102,7 +102,7 @@ export class OrderedChanges implements CatalogOrder {
     if (catalog === node.users.catalog && settings.edgeUser !== undefined)
       return session.writer.error(edgeKeyError(name))
     // The router has taken a transaction to the primary already.
-    if (session.isForwarded || !mayWait || this.#isAlone) return this.changeHere(session, catalog, apply)
+    if (session.isForwarded || !mayWait || this.#isAlone()) return this.changeHere(session, catalog, apply)
     const copy = [request[0], Buffer.from(request[1])] as const
     const clientFlags = clientFlagsOf(session)
     catalogs.whenPossible({ session, name, mayWait, obstacle: () => this.obstacle }, (reply) =>
@@ -124,7 +124,7 @@ export class OrderedChanges implements CatalogOrder {
   followRequirepass(done: (isDone: boolean) => void): void {
     const { users } = this.#deps.node
     const rule = users.requirepassRule
-    if (this.#isAlone) {
+    if (this.#isAlone()) {
       this.#apply(users.catalog, () => users.setDefaultPassword(rule))
       done(true)
     } else if (this.obstacle !== undefined) done(!users.hasOwnDefault)
@@ -140,7 +140,7 @@ export class OrderedChanges implements CatalogOrder {
 
   /** Rules 5 and 6. */
   onTick(): void {
-    const term = this.#term
+    const term = this.#term()
     if (term === undefined || this.#isConfirming) return
     const catalog = this.#catalogs.find((other) => other.isAheadOf(term) || this.#hasOutlastedConflict(other))
     if (catalog === undefined) return
@@ -148,7 +148,8 @@ export class OrderedChanges implements CatalogOrder {
     this.#isConfirming = true
     this.#deps.replication.readRounds.confirm([0], (isConfirmed) => {
       this.#isConfirming = false
-      const isSameTerm = this.#term !== undefined && compare(this.#term, term) === 0
+      const currentTerm = this.#term()
+      const isSameTerm = currentTerm !== undefined && compare(currentTerm, term) === 0
       if (isConfirmed && isSameTerm && catalog.position === position) catalog.beginEra(term)
     })
   }
@@ -157,20 +158,20 @@ export class OrderedChanges implements CatalogOrder {
     return this.#disputed.get(catalog) === catalog.era && this.#deps.replication.historyConflict === null
   }
 
-  get #term(): PrimaryTerm | undefined {
+  #term(): PrimaryTerm | undefined {
     const { logWriter, roles } = this.#deps
     return roles.roles[0] === SERVING ? logWriter.termAt(0) : undefined
   }
 
   /** A single node without a disk has no log. */
-  get #isAlone(): boolean {
+  #isAlone(): boolean {
     return this.#deps.node.router === null && this.isPrimary
   }
 
   /** A request that changes nothing is committed too, because its reply reveals the catalog. */
   #apply(catalog: OrderedCatalog, apply: () => void): void {
     const { logWriter, catalogs, replication, node } = this.#deps
-    catalog.claim(this.#term!)
+    catalog.claim(this.#term()!)
     apply()
     catalogs.broadcast(catalog)
     if (node.router === null) return

@@ -67,7 +67,7 @@ class Parser {
     }
   }
 
-  get #size(): number {
+  #size(): number {
     return this.#lexer.count - this.#scope.innerSize
   }
 
@@ -75,10 +75,10 @@ class Parser {
     if (++this.#levels > LEVELS_MAX) this.#lexer.failHere(TOO_DEEP)
   }
 
-  #block(startSize = this.#size, visibleCount = this.#scope.locals.length): Block {
+  #block(startSize = this.#size(), visibleCount = this.#scope.locals.length): Block {
     const statements = this.#statements()
     this.#scope.locals.length = visibleCount
-    return { statements, size: this.#size - startSize }
+    return { statements, size: this.#size() - startSize }
   }
 
   #statements(): Statement[] {
@@ -111,7 +111,7 @@ class Parser {
     if (lexer.accept('break'))
       return this.#scope.loopDepth > 0 ? { kind: 'break' } : lexer.fail('no loop to break')
     if (lexer.accept('while')) {
-      const startSize = this.#size
+      const startSize = this.#size()
       return {
         kind: 'while',
         line,
@@ -169,7 +169,7 @@ class Parser {
       errorLine = lexer.line
     }
     const variables = names.map((name) => this.#scope.declare(name))
-    const body = this.#loopBody('for', line, this.#size, names.length)
+    const body = this.#loopBody('for', line, this.#size(), names.length)
     return { kind: isNumeric ? 'numeric-for' : 'generic-for', line: errorLine, variables, values, body }
   }
 
@@ -186,14 +186,14 @@ class Parser {
   /** The body's locals are in scope in the condition. */
   #repeat(line: number): Statement {
     const scope = this.#scope
-    const [startSize, visibleCount] = [this.#size, scope.locals.length]
+    const [startSize, visibleCount] = [this.#size(), scope.locals.length]
     scope.loopDepth++
     const statements = this.#statements()
     scope.loopDepth--
     this.#lexer.expectClosing('until', 'repeat', line)
     const condition = this.#expression()
     scope.locals.length = visibleCount
-    return { kind: 'repeat', line, condition, body: { statements, size: this.#size - startSize } }
+    return { kind: 'repeat', line, condition, body: { statements, size: this.#size() - startSize } }
   }
 
   #namedFunction(line: number): Statement {
