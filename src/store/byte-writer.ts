@@ -32,31 +32,38 @@ export class ByteWriter {
   #smallBuffer = this.bytes
 
   u8(value: number): void {
-    this.#ensureCapacity(1)
+    this.reserve(1)
     this.bytes[this.length++] = value
   }
   u16(value: number): void {
-    this.#ensureCapacity(2)
+    this.reserve(2)
     this.view.setUint16(this.length, value, true)
     this.length += 2
   }
   u32(value: number): void {
-    this.#ensureCapacity(4)
+    this.reserve(4)
     this.view.setUint32(this.length, value, true)
     this.length += 4
   }
   f64(value: number): void {
-    this.#ensureCapacity(8)
+    this.reserve(8)
     this.view.setFloat64(this.length, value, true)
     this.length += 8
   }
   /** Ensures capacity for `count` more bytes. The caller writes them and advances `length`. */
   reserve(count: number): void {
-    this.#ensureCapacity(count)
+    if (this.length + count > this.bytes.length)
+      this.#switchBuffer(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
+  }
+  /** Adds `count` bytes for a fixed layout, which the caller writes through `view`. Returns their position. */
+  extend(count: number): number {
+    this.reserve(count)
+    this.length += count
+    return this.length - count
   }
   raw(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start
-    this.#ensureCapacity(length)
+    this.reserve(length)
     copyBytes(bytes, start, end, this.bytes, this.length)
     this.length += length
   }
@@ -66,7 +73,7 @@ export class ByteWriter {
   }
   sizedText(text: string): void {
     this.u32(text.length)
-    this.#ensureCapacity(text.length)
+    this.reserve(text.length)
     // For short strings such as command names, the loop is no slower than the overhead of calling `write`.
     if (text.length > SHORT_TEXT_MAX) this.length += this.bytes.write(text, this.length, 'latin1')
     else for (let at = 0; at < text.length; at++) this.bytes[this.length++] = text.charCodeAt(at)
@@ -77,7 +84,7 @@ export class ByteWriter {
       return this.sizedText(String(value < 2 ** 63 ? BigInt(value) : 2n ** 63n - 1n))
     const width = decimalWidth(value)
     this.u32(width)
-    this.#ensureCapacity(width)
+    this.reserve(width)
     this.length += width
     writeDecimal(this.bytes, this.length, value)
   }
@@ -116,11 +123,6 @@ export class ByteWriter {
     return Buffer.from(this.bytes.subarray(0, this.length))
   }
 
-  #ensureCapacity(count: number): void {
-    if (this.length + count > this.bytes.length)
-      this.#switchBuffer(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
-  }
-
   #switchBuffer(bytes: Buffer): void {
     this.bytes.copy(bytes, 0, 0, this.length)
     releaseLarge(this.bytes)
@@ -131,10 +133,10 @@ export class ByteWriter {
 }
 
 export class ByteReader {
-  readonly bytes: Buffer
-  readonly view: DataView
+  bytes: Buffer
+  view: DataView
   position: number
-  readonly end: number
+  end: number
   isBroken = false
   /** Bounds of the byte string that `sized` read last. */
   start = 0
@@ -145,6 +147,15 @@ export class ByteReader {
     this.view = viewOf(bytes)
     this.position = start
     this.end = end
+  }
+
+  /** Starts over with other bytes, for a caller that must not allocate a reader for each message. */
+  reset(bytes: Buffer, start: number, end: number): void {
+    if (bytes !== this.bytes) this.view = viewOf(bytes)
+    this.bytes = bytes
+    this.position = start
+    this.end = end
+    this.isBroken = false
   }
 
   get isAtEnd(): boolean {
