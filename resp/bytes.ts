@@ -1,32 +1,34 @@
 /**
  * Helpers for copying and reading bytes without allocating.
  *
- * `set` and `copy` need a new view of the source, and copying 100 bytes one at a time is several times slower than
- * copying 32-bit words. Word access needs a DataView, which costs more to create than the copy itself, so long-lived
- * buffers get a cached one when they are allocated.
+ * A native copy costs about 70 ns however short it is, so short ranges are copied in 32-bit words. Word access needs a
+ * DataView, which costs more to create than the copy itself, so long-lived buffers get one when they are allocated.
  */
 export const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
-const views = new WeakMap<Uint8Array, DataView>()
+/** The view is a property of its buffer, because a lookup in a WeakMap would cost as much as a short copy. */
+const VIEW = Symbol('view')
+type BytesWithView = Uint8Array & { readonly [VIEW]?: DataView }
+
+const nativeCopy: Buffer['copy'] = Buffer.prototype.copy
 const nativeCompare: Buffer['compare'] = Buffer.prototype.compare
 
 /** Up to this length, a byte loop is faster than looking up the views. */
 const BYTE_LOOP_MAX = 6
 /** Up to this length, a byte loop is faster than a native copy for buffers without a cached view. */
 const VIEWLESS_LOOP_MAX = 32
-const WORD_LOOP_MAX = 512
+const WORD_LOOP_MAX = 160
 /** Up to this length, a byte loop is faster than a native comparison. */
 const COMPARE_LOOP_MAX = 48
 
 /** Caches a DataView for a buffer that will be read or written many times. */
 export function withView<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
-  views.set(bytes, new DataView(bytes.buffer, bytes.byteOffset, bytes.length))
-  return bytes
+  return Object.defineProperty(bytes, VIEW, { value: viewOf(bytes) })
 }
 
 /** Returns the buffer's cached DataView, or a new one. */
-export function viewOf(bytes: Uint8Array): DataView {
-  return views.get(bytes) ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+export function viewOf(bytes: BytesWithView): DataView {
+  return bytes[VIEW] ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 /** Reads a little-endian int32 without a DataView. */
@@ -66,16 +68,21 @@ export function equalBytes(
 }
 
 /** The two ranges must not overlap. */
-export function copyBytes(from: Uint8Array, start: number, end: number, to: Uint8Array, at: number): void {
+export function copyBytes(
+  from: BytesWithView,
+  start: number,
+  end: number,
+  to: BytesWithView,
+  at: number,
+): void {
   const count = end - start
   if (count > BYTE_LOOP_MAX && count <= WORD_LOOP_MAX) {
-    const source = views.get(from)
-    const target = views.get(to)
+    const source = from[VIEW]
+    const target = to[VIEW]
     if (source !== undefined && target !== undefined) return copyWords(source, start, end, target, at)
   }
   if (count <= VIEWLESS_LOOP_MAX) for (let k = 0; k < count; k++) to[at + k] = from[start + k]!
-  else if (from === to) to.copyWithin(at, start, end)
-  else to.set(new Uint8Array(from.buffer, from.byteOffset + start, count), at)
+  else nativeCopy.call(from, to, at, start, end)
 }
 
 /**

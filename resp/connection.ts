@@ -1,6 +1,6 @@
 /**
  * One client connection. Parses and runs requests and sends the replies in order, batched into one write per event loop
- * iteration.
+ * iteration. The only active client has nothing to be batched with, and gets its replies as soon as they are complete.
  *
  * Requests run in turns: bounded batches, after which other connections get to run. Each reason to pause a connection
  * is one bit in `#pauseFlags`, and requests run only while no bit is set.
@@ -28,6 +28,7 @@ import { FAILED, READY, RequestParser } from './request-parser.ts'
 import type { RequestScan } from './request-scan.ts'
 import { RequestsInProgress } from './requests-in-progress.ts'
 import { type SlabPool, slabBytes } from './slab-pool.ts'
+import { OutputLimiter, SlowRequestDetector, timeoutReason } from './slow-clients.ts'
 
 const BLOCKED = 1
 const OUTPUT_FULL = 2
@@ -84,7 +85,7 @@ export interface ConnectionHandler {
   /** Called before each batch of requests. They all use `nowMs` as the current time. */
   onTurnStart?(nowMs: number): void
   onTurnEnd?(): void
-  /** Called once per turn. Return true to receive `onLookAhead` calls. */
+  /** Called once per turn with several requests. Return true to receive `onLookAhead` calls. */
   shouldScan?(): boolean
   /** A prefetch hint: `scan` contains the keys of the upcoming requests. */
   onLookAhead?(scan: RequestScan): void
@@ -96,6 +97,7 @@ export interface ConnectionHandler {
 
 /** What the turn queue needs from a connection. */
 export interface Schedulable {
+  readonly id: number
   isDirty: boolean
   isCorked: boolean
   readonly isRunning: boolean
@@ -137,6 +139,8 @@ export interface ConnectionContext {
 export class Connection implements AccountOwner, PermitWaiter {
   readonly id: number
   readonly writer: ReplyWriter
+  /** Exposed for inspecting pending replies and replacing those queued behind an open placeholder. */
+  readonly pending: ReplyQueue
   readonly handler: ConnectionHandler
   readonly ends: Endpoints
   outputLimits: OutputLimits = unlimitedOutput()
@@ -159,7 +163,6 @@ export class Connection implements AccountOwner, PermitWaiter {
   readonly #context: ConnectionContext
   readonly #sink: Sink
   readonly #parser: RequestParser
-  readonly #pending: ReplyQueue
   readonly #meter: MemoryMeter
   readonly #inProgress = new RequestsInProgress()
   readonly #outputLimiter = new OutputLimiter()
@@ -169,6 +172,8 @@ export class Connection implements AccountOwner, PermitWaiter {
   /** Calls of `hold` without a `release` yet. */
   #holdsCount = 0
   #isScheduled = false
+  /** True from a turn of the only active client until its replies are complete. */
+  #repliesAtOnce = false
   #isReadingPaused = false
   #hasEnded = false
   #isSinkClosed = false
@@ -198,7 +203,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#sink = sink
     this.ends = sink
     this.#parser = new RequestParser(context.limits.parser)
-    this.#pending = new ReplyQueue(this.writer, context.slabs, this)
+    this.pending = new ReplyQueue(this.writer, context.slabs, this)
     this.#nowMs = nowMs
     this.outputProgressMs = nowMs
     this.handler = createHandler(this)
@@ -214,7 +219,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   }
 
   get isWaitingForServer(): boolean {
-    return !this.hasUnsent && (this.#pending.count > 0 || (this.#pauseFlags & (BLOCKED | HELD)) !== 0)
+    return !this.hasUnsent && (this.pending.count > 0 || (this.#pauseFlags & (BLOCKED | HELD)) !== 0)
   }
 
   get isBlocked(): boolean {
@@ -237,13 +242,13 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** All reply bytes that the client has not read yet. */
   get queuedBytes(): number {
-    const { output, waitingBytes } = this.#pending
+    const { output, waitingBytes } = this.pending
     return this.#sinkBytes + this.writer.length + output.length + waitingBytes + this.#afterReplyBytes
   }
 
   /** The part of `queuedBytes` that is ready to send and not blocked behind a pending reply. */
   get unsentBytes(): number {
-    const { isInUse, output } = this.#pending
+    const { isInUse, output } = this.pending
     return this.#sinkBytes + (isInUse ? output.length : this.writer.length)
   }
 
@@ -252,7 +257,8 @@ export class Connection implements AccountOwner, PermitWaiter {
     return this.#sinkBytes > 0
   }
 
-  onChunk(chunk: Buffer, nowMs: number, length = chunk.length): void {
+  /** With `isOnlySender`, the replies to this chunk are sent as soon as they are complete, even within this call. */
+  onChunk(chunk: Buffer, nowMs: number, length = chunk.length, isOnlySender = false): void {
     this.#nowMs = nowMs
     this.lastActiveMs = nowMs
     this.bytesIn += length
@@ -260,7 +266,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     if (this.isClosed || (this.#pauseFlags & CLOSING) !== 0) return
     this.#parser.feed(chunk, 0, length)
     this.#inProgress.onReceived(length)
-    if (this.#pauseFlags === 0) this.#run()
+    if (this.#pauseFlags === 0) this.#run(isOnlySender)
     else {
       this.#parser.endOfChunk()
       this.#measureMemory()
@@ -274,7 +280,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     const wasWaiting = this.#awaitsMemory()
     this.#pauseFlags &= ~(TURN_EXHAUSTED | AWAITING_MEMORY)
     try {
-      if (this.#pauseFlags === 0) this.#run()
+      if (this.#pauseFlags === 0) this.#run(false)
       else this.#updateReading()
     } finally {
       if (wasWaiting && !this.#awaitsMemory()) this.#context.memory.cancelWait(this.#meter.account)
@@ -337,7 +343,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.isRunning = false
     this.#context.stats.internalErrors++
     this.#context.args.clear()
-    this.writer.truncate(Math.max(this.#replyStart, this.#pending.fixedLength))
+    this.writer.truncate(Math.max(this.#replyStart, this.pending.fixedLength))
     this.writer.error('ERR internal error')
     this.closeAfterFlush('error')
     this.flush()
@@ -350,8 +356,8 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#pauseFlags |= CLOSING
     this.#releaseMemory()
     this.writer.reset(true)
-    this.#pending.output.reset(true)
-    this.#pending.discard()
+    this.pending.output.reset(true)
+    this.pending.discard()
     this.handler.onClose(this.#closeReason)
   }
 
@@ -378,28 +384,25 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** Reserves a placeholder for a reply that is not known yet. Later requests keep running. */
   reserveReply(): number {
-    return this.#pending.open()
+    return this.pending.open()
   }
 
   /** Fills a placeholder. The reply is sent once all earlier output has been sent. */
   fillReply(placeholder: number, reply: Buffer, start = 0, end = reply.length): void {
     if (this.isClosed) return
-    this.#pending.fill(placeholder, reply, start, end)
-    this.markDirty()
+    this.pending.fill(placeholder, reply, start, end)
+    this.#chargeOutput()
+    this.#sendReplies()
   }
 
   /** Like `fillReply`, but copies the bytes during the call. Requires `pending.canWriteThrough`. */
   sendReply(placeholder: number, reply: Buffer, start: number, end: number): void {
     if (this.isClosed) return
-    this.#pending.writeThrough(placeholder, reply, start, end)
+    this.pending.writeThrough(placeholder, reply, start, end)
     // Flush a long reply immediately, so that the next one can reuse the pooled output buffer (slab).
-    if (end - start >= longReplyBytesMin && !this.isRunning) this.flush()
-    else this.markDirty()
-  }
-
-  /** Exposed for inspecting pending replies and replacing those queued behind an open placeholder. */
-  get pending(): ReplyQueue {
-    return this.#pending
+    if (end - start >= longReplyBytesMin && !this.isRunning) return this.flush()
+    this.#chargeOutput()
+    this.#sendReplies()
   }
 
   /** Sends a message after the reply that is being written, so that it does not split the reply. */
@@ -414,9 +417,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   /** Schedules a flush. Call after writing to `writer` outside a request. */
   markDirty(): void {
     this.#chargeOutput()
-    if (this.isDirty || this.isClosed) return
-    this.isDirty = true
-    this.#context.turns.dirty(this)
+    this.#scheduleFlush()
   }
 
   /** Stops reading, sends all pending replies, then closes. */
@@ -443,17 +444,32 @@ export class Connection implements AccountOwner, PermitWaiter {
   /** Sends the output that is ready. A slow client gets it in slab-sized writes, not in many small ones. */
   flush(): void {
     if (this.isClosed) return
-    const isOrdered = this.#pending.isInUse
-    const output = isOrdered ? this.#pending.release() : this.writer
+    const output = this.pending.release()
     if (this.#sinkBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
-    if (this.#sinkBytes > 0 || isOrdered || this.#pauseFlags !== 0) this.#afterFlush()
+    if (this.#sinkBytes > 0 || this.pending.count > 0 || this.#pauseFlags !== 0) this.#afterFlush()
     this.#measureMemory()
   }
 
   /** Sends a long reply without copying it, after the output that is ready. */
   sendLong(reply: Buffer): void {
-    this.#send(this.#pending.output)
+    this.#send(this.pending.output)
     this.#write(reply, reply.length)
+  }
+
+  /** Call when a turn has ended or a placeholder was filled. */
+  #sendReplies(): void {
+    const isComplete = this.pending.openCount === 0
+    if (isComplete && this.#repliesAtOnce && !this.isRunning && this.#pauseFlags === 0) {
+      this.#repliesAtOnce = false
+      this.isCorked = false
+      this.flush()
+    } else if (isComplete || this.pending.hasReleasable) this.#scheduleFlush()
+  }
+
+  #scheduleFlush(): void {
+    if (this.isDirty || this.isClosed) return
+    this.isDirty = true
+    this.#context.turns.dirty(this)
   }
 
   #send(output: ReplyWriter): void {
@@ -474,11 +490,11 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.#checkOutputLimits()
     if (this.isClosed) return
     const limits = this.#context.limits
-    if ((this.#pauseFlags & PENDING_FULL) !== 0 && this.#pending.count <= limits.pendingMax >> 1)
+    if ((this.#pauseFlags & PENDING_FULL) !== 0 && this.pending.count <= limits.pendingMax >> 1)
       this.#clearPauseFlag(PENDING_FULL)
     if ((this.#pauseFlags & OUTPUT_FULL) !== 0 && this.queuedBytes < limits.outputResumeBytes)
       this.#clearPauseFlag(OUTPUT_FULL)
-    if (this.isClosing && !this.isRunning && !this.#isSinkClosed && !this.#pending.isInUse) {
+    if (this.isClosing && !this.isRunning && !this.#isSinkClosed && !this.pending.isInUse) {
       this.#isSinkClosed = true
       this.#sink.close()
     }
@@ -492,7 +508,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   }
 
   /** Runs requests until the connection is paused, the turn's budget is spent or no complete request remains. */
-  #run(): void {
+  #run(isOnlySender: boolean): void {
     const { args, clock, limits, memory, scan, stats } = this.#context
     const parser = this.#parser
     const { handler, requests: requestsBefore, writer } = this
@@ -500,13 +516,11 @@ export class Connection implements AccountOwner, PermitWaiter {
     const turnEndMs = this.#nowMs + limits.turnMsMax
     this.isRunning = true
     handler.onTurnStart?.(this.#nowMs)
-    const shouldScan = handler.shouldScan?.() === true
     while (this.#pauseFlags === 0) {
       if (budget-- === 0 || (budget % REQUESTS_PER_CLOCK_CHECK === 0 && clock.nowMs() >= turnEndMs)) {
         if (parser.pendingBytes > 0) this.#pauseFlags |= TURN_EXHAUSTED
         break
       }
-      if (shouldScan && parser.position >= scan.until && parser.lookAhead(scan)) handler.onLookAhead?.(scan)
       const result = parser.next(args, handler.isAuthenticated)
       if (result !== READY) {
         if (result === FAILED) this.#onParseError()
@@ -514,6 +528,8 @@ export class Connection implements AccountOwner, PermitWaiter {
         break
       }
       if (memory.isThrottling && !this.#admitRequest(args)) break
+      const isLast = parser.pendingBytes === 0
+      if (!isLast && args.requestStart >= scan.until) this.#lookAhead(args.requestStart)
       this.requests++
       this.#replyStart = writer.length
       this.isReplying = true
@@ -522,7 +538,8 @@ export class Connection implements AccountOwner, PermitWaiter {
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
       if (this.#meter.account.permit !== null) this.#onPermitUsed()
       if (writer.length > limits.flushBytes) this.flush()
-      if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING_FULL
+      if (this.pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING_FULL
+      if (isLast) break
     }
     this.isRunning = false
     handler.onTurnEnd?.()
@@ -540,9 +557,20 @@ export class Connection implements AccountOwner, PermitWaiter {
     )
     if ((this.#pauseFlags & TURN_EXHAUSTED) !== 0) this.#schedule()
     else if (this.#hasEnded && this.#pauseFlags === 0) this.closeAfterFlush('client')
-    if (this.#pauseFlags === 0 && this.#sinkBytes === 0) this.markDirty()
+    const isFlowing = this.#pauseFlags === 0 && this.#sinkBytes === 0
+    this.#repliesAtOnce = isOnlySender && isFlowing
+    if (isFlowing) this.#sendReplies()
     else this.flush()
     this.#updateReading()
+  }
+
+  /** Tells the handler the keys of the requests from `position` on. */
+  #lookAhead(position: number): void {
+    const { handler } = this
+    const { scan } = this.#context
+    const isFirstScan = scan.until === 0
+    if (isFirstScan && handler.shouldScan?.() !== true) scan.skipAll()
+    else if (this.#parser.lookAhead(scan, position)) handler.onLookAhead?.(scan)
   }
 
   #awaitsMemory(): boolean {
@@ -601,7 +629,7 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** The socket reports its closing only in a later event loop iteration, and other clients need the memory now. */
   #discardOutput(): void {
-    this.#pending.discard()
+    this.pending.discard()
     this.#afterReply = null
     this.#afterReplyBytes = 0
     // A running command may still refer to its reply.
@@ -615,7 +643,10 @@ export class Connection implements AccountOwner, PermitWaiter {
     const { stateBytes = 0, transactionBytes = 0 } = this.handler
     const { pendingBytes } = this.#parser
     // Until the turn ends, it is not known which of its replies must wait.
-    const pendingCount = Math.max(this.#pending.count, this.isBlocked || this.isRunning ? 1 : 0)
+    const pendingCount = Math.max(
+      this.pending.count,
+      (this.#pauseFlags & BLOCKED) !== 0 || this.isRunning ? 1 : 0,
+    )
     this.#inProgress.update(pendingBytes, transactionBytes, pendingCount)
     this.#meter.set(
       pendingBytes + transactionBytes + stateBytes,
@@ -684,98 +715,4 @@ export class Connection implements AccountOwner, PermitWaiter {
     if (shouldPause) this.#sink.pauseReading()
     else this.#sink.resumeReading()
   }
-}
-
-/**
- * Enforces Redis' client-output-buffer-limit, which is exceeded immediately at the hard limit, or after more than
- * `softSeconds` at the soft limit.
- */
-class OutputLimiter {
-  #softSinceMs: number
-
-  constructor() {
-    this.#softSinceMs = -1
-  }
-
-  isOver(limits: OutputLimits, queuedBytes: number, nowMs: number): boolean {
-    if (limits.hardBytes > 0 && queuedBytes >= limits.hardBytes) return true
-    if (limits.softBytes === 0 || queuedBytes < limits.softBytes) {
-      this.#softSinceMs = -1
-      return false
-    }
-    if (this.#softSinceMs < 0) this.#softSinceMs = nowMs
-    return nowMs - this.#softSinceMs > limits.softSeconds * 1000
-  }
-}
-
-/**
- * Detects partial requests that make no progress (Slowloris). The timeout restarts after every `partialRequestBytes`,
- * so a huge value on a slow link is accepted but one byte every ten seconds is not.
- */
-class SlowRequestDetector {
-  #sinceMs: number
-  #sinceBytes: number
-
-  constructor() {
-    this.#sinceMs = -1
-    this.#sinceBytes = 0
-  }
-
-  /** Call after each chunk of input. `isNew` means that the pending request began in this chunk. */
-  recordProgress(
-    limits: ConnectionLimits,
-    pendingBytes: number,
-    isNew: boolean,
-    bytesIn: number,
-    nowMs: number,
-  ): void {
-    if (pendingBytes === 0) {
-      this.#sinceMs = -1
-      return
-    }
-    const grown = bytesIn - this.#sinceBytes
-    if (!isNew && this.#sinceMs >= 0 && grown < limits.partialRequestBytes) return
-    this.#sinceMs = nowMs
-    this.#sinceBytes = bytesIn
-  }
-
-  reset(): void {
-    this.#sinceMs = -1
-  }
-
-  isTooSlow(limits: ConnectionLimits, nowMs: number): boolean {
-    return this.#sinceMs >= 0 && nowMs - this.#sinceMs > limits.partialRequestMs
-  }
-}
-
-/** The connection state that `timeoutReason` needs. */
-interface TimeoutState {
-  readonly handler: { readonly isAuthenticated: boolean }
-  readonly isBlocked: boolean
-  readonly isIdleExempt: boolean
-  readonly lastAuthenticatedMs: number
-  readonly lastActiveMs: number
-  readonly outputProgressMs: number
-  readonly requests: number
-  readonly unsentBytes: number
-}
-
-/**
- * Returns the close reason if the client has timed out.
- *
- * An unauthenticated client has one deadline for its first request and another for authenticating. After that only
- * `timeout` applies. A client with a large output backlog must keep reading it.
- */
-function timeoutReason(
-  connection: TimeoutState,
-  limits: ConnectionLimits,
-  nowMs: number,
-): 'slow-request' | 'idle' | 'output-buffer-limit' | undefined {
-  const { handler, isBlocked, isIdleExempt, lastAuthenticatedMs, lastActiveMs, requests } = connection
-  const isStuck = nowMs - connection.outputProgressMs > limits.stuckOutputMs
-  if (isStuck && connection.unsentBytes > limits.outputPauseBytes) return 'output-buffer-limit'
-  const authTimeoutMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs
-  if (!handler.isAuthenticated && nowMs - lastAuthenticatedMs > authTimeoutMs) return 'slow-request'
-  if (limits.idleTimeoutMs === 0 || isIdleExempt || isBlocked) return undefined
-  return nowMs - lastActiveMs > limits.idleTimeoutMs ? 'idle' : undefined
 }

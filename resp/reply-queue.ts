@@ -50,7 +50,8 @@ export class ReplyQueue {
   #replies: (Buffer | null)[]
   #starts: number[]
   #ends: number[]
-  readonly #chunks: Map<number, readonly Buffer[]>
+  /** Created on first use, because few connections need it. */
+  #chunks: Map<number, readonly Buffer[]> | null
   #first: number
   /** No placeholder before this one is open. */
   #openFrom: number
@@ -72,7 +73,7 @@ export class ReplyQueue {
     this.#replies = []
     this.#starts = []
     this.#ends = []
-    this.#chunks = new Map()
+    this.#chunks = null
     this.#first = 0
     this.#openFrom = 0
     this.#listener = null
@@ -167,6 +168,7 @@ export class ReplyQueue {
   fillChunks(placeholder: number, chunks: readonly Buffer[]): void {
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     this.fill(placeholder, CHUNKED, 0, bytes)
+    this.#chunks ??= new Map()
     this.#chunks.set(placeholder, chunks)
   }
 
@@ -223,21 +225,23 @@ export class ReplyQueue {
    * other clients. A reply that is still in the writer would lie between the two.
    */
   #isMovedReply(placeholder: number, holder: number): boolean {
-    return this.#chunks.has(placeholder) && this.#positionOf(placeholder) === this.#positionOf(holder)
+    return (
+      this.#chunks?.has(placeholder) === true && this.#positionOf(placeholder) === this.#positionOf(holder)
+    )
   }
 
   #replaceMoved(placeholder: number, reply: Buffer): void {
     const index = placeholder & (this.#positions.length - 1)
     this.waitingBytes += reply.length - this.#ends[index]!
     this.#ends[index] = reply.length
-    this.#chunks.set(placeholder, [reply])
+    this.#chunks!.set(placeholder, [reply])
   }
 
   /** Frees the replies of a connection that will send nothing more. */
   discard(): void {
     if (this.waitingBytes === 0) return
     this.waitingBytes = 0
-    this.#chunks.clear()
+    this.#chunks = null
     this.#starts.fill(0)
     this.#ends.fill(0)
     this.#replies = this.#replies.map((reply) => reply && DISCARDED)
@@ -250,6 +254,7 @@ export class ReplyQueue {
   /** Moves all sendable bytes to `output` and returns it, or returns the writer itself if it holds exactly those bytes. */
   release(): ReplyWriter {
     const writer = this.#writer
+    if (!this.isInUse) return writer
     const mask = this.#positions.length - 1
     while (this.count > 0) {
       const index = this.#first & mask
@@ -264,7 +269,7 @@ export class ReplyQueue {
       this.#first++
       this.count--
       if (reply === CHUNKED) this.#emitChunks(placeholder)
-      else this.#emit(reply, start, end)
+      else if (end > start) this.#emit(reply, start, end)
       if (this.#first === this.#awaited) this.#listener!.onReply()
     }
     if (this.count === 0) {
@@ -282,15 +287,14 @@ export class ReplyQueue {
   }
 
   #emit(reply: Buffer, start: number, end: number): void {
-    if (start === end) return
     const isCopied = this.#longReplies === null || end - start < longReplyBytesMin
     if (isCopied) this.output.raw(reply, start, end)
     else this.#longReplies.sendLong(reply.subarray(start, end))
   }
 
   #emitChunks(placeholder: number): void {
-    const chunks = this.#chunks.get(placeholder)!
-    this.#chunks.delete(placeholder)
+    const chunks = this.#chunks!.get(placeholder)!
+    this.#chunks!.delete(placeholder)
     for (const chunk of chunks) this.#emit(chunk, 0, chunk.length)
   }
 

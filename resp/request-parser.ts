@@ -120,11 +120,11 @@ export class RequestParser {
     return this.#at
   }
 
-  /** Fills `scan` with the next requests; false if there are too few to be useful. */
-  lookAhead(scan: RequestScan): boolean {
+  /** Fills `scan` with the requests that begin at `from`; false if there are too few to be useful. */
+  lookAhead(scan: RequestScan, from = this.#at): boolean {
     const input = this.#input
     if (this.#remaining > 0) return false
-    scan.scan(input.bytes, this.#at, input.end)
+    scan.scan(input.bytes, from, input.end)
     return scan.count > 1
   }
 

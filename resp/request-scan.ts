@@ -11,6 +11,7 @@ import type { Buffer } from 'node:buffer'
 const REQUESTS_MAX = 32
 const ARGUMENTS_MAX = 64
 const KEY_BYTES_MAX = 256
+const POSITION_MAX = 2 ** 31 - 1
 /** `EVALSHA sha1 numkeys key` is recognized by the length of argument 1 and the letter before `\r\n$40\r\n`. */
 const SHA_BYTES = 40
 const SHA_HEAD_BYTES = 8
@@ -56,6 +57,11 @@ export class RequestScan {
       }
     }
     this.until = at
+  }
+
+  /** Treats all requests as scanned, until `clear`. */
+  skipAll(): void {
+    this.until = POSITION_MAX
   }
 
   /** Clears the result. */

@@ -3,9 +3,9 @@
  * Connections take turns, each running a bounded batch of requests.
  *
  * Each chunk costs one clock read and one try/catch. Output is flushed once per event loop iteration, because a write
- * between two reads wakes the client immediately and costs twice as much. A single sweep every 500 ms checks all
- * timeouts, avoiding per-socket timers. An exception closes only the affected connection, and an accept error closes
- * none.
+ * between two reads wakes the client immediately and costs twice as much. Only a client that is alone is answered at once.
+ * A single sweep every 500 ms checks all timeouts, avoiding per-socket timers. An exception closes only the affected
+ * connection, and an accept error closes none.
  */
 
 import { Buffer } from 'node:buffer'
@@ -292,7 +292,7 @@ class Listener implements RunningServer {
 
   #onData(connection: Connection, chunk: Buffer, length: number): void {
     try {
-      connection.onChunk(chunk, this.#options.clock.nowMs(), length)
+      connection.onChunk(chunk, this.#options.clock.nowMs(), length, this.#turns.noteSender(connection))
     } catch (error) {
       this.#onFault(connection, error)
     }

@@ -17,32 +17,37 @@ export const slabBytes = 131072
 /** Number of takes between trims of idle slabs. This is minutes under steady load, so slabs for frequent peaks are kept. */
 export const takesPerTrim = 65536
 
+interface SizeClass {
+  readonly bytes: number
+  readonly free: ObjectPool<Buffer>
+}
+
 export class SlabPool {
   readonly bytes: number
-  readonly #smaller: SlabPool | null
-  readonly #free: ObjectPool<Buffer>
+  /** In ascending order of size. The last is this pool's own. */
+  readonly #sizeClasses: readonly SizeClass[]
 
   constructor(slabsMax = 64, bytes = slabBytes, smaller: SlabPool | null = null) {
     this.bytes = bytes
-    this.#smaller = smaller
-    this.#free = new ObjectPool(slabsMax, () => withView(Buffer.allocUnsafeSlow(bytes)), takesPerTrim)
+    const free = new ObjectPool<Buffer>(slabsMax, () => withView(Buffer.allocUnsafeSlow(bytes)), takesPerTrim)
+    this.#sizeClasses = [...(smaller === null ? [] : smaller.#sizeClasses), { bytes, free }]
   }
 
   get freeCount(): number {
-    return this.#free.count
+    return this.#sizeClasses.at(-1)!.free.count
   }
 
   /** Returns the smallest slab that holds `needed` bytes, which must not exceed `bytes`. */
   take(needed = this.bytes): Buffer {
-    if (this.#smaller !== null && needed <= this.#smaller.bytes) return this.#smaller.take(needed)
-    return this.#free.take()
+    let at = 0
+    while (this.#sizeClasses[at]!.bytes < needed) at++
+    return this.#sizeClasses[at]!.free.take()
   }
 
   /** Returns a slab or a larger buffer to its pool; slabs beyond the limit are left to the garbage collector. */
   release(slab: Buffer): void {
-    if (this.#smaller !== null && slab.length < this.bytes) this.#smaller.release(slab)
-    else if (slab.length !== this.bytes) releaseLarge(slab)
-    else this.#free.release(slab)
+    for (const { bytes, free } of this.#sizeClasses) if (slab.length === bytes) return free.release(slab)
+    releaseLarge(slab)
   }
 }
 

@@ -82,7 +82,7 @@ export class SocketSink implements ClientSink {
       if (this.#writesCount < 2 && ++this.#writesCount === 2) this.socket.setNoDelay(true)
       this.#writer.write(bytes, at, Math.min(at + writeChunkBytes, length))
     }
-    return this.queuedBytes
+    return this.#writer.queuedBytes
   }
 
   keepAlive(seconds: number): void {

@@ -26,6 +26,7 @@ export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
   #dirty: Conn[]
   /** Connections corked until their replies are complete or the timeout fires. Some may already have been flushed. */
   #corked: Conn[]
+  #lastSenderId: number
 
   /** `wakeSoon` bounds how long output is corked and must call back within 1-2 ms. Without it, output is never corked. */
   constructor(wake: () => void, wakeSoon: (() => void) | null = null) {
@@ -37,6 +38,17 @@ export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
     this.#next = 0
     this.#dirty = []
     this.#corked = []
+    this.#lastSenderId = -1
+  }
+
+  /**
+   * Call for each read from a socket. Returns true if the previous read was also this client's. It is then probably the only
+   * active one, and waiting for the end of the iteration would only delay its replies.
+   */
+  noteSender({ id }: Conn): boolean {
+    const isOnlySender = id === this.#lastSenderId
+    this.#lastSenderId = id
+    return isOnlySender
   }
 
   later(connection: Conn): void {

@@ -266,7 +266,10 @@ export class DataNode {
     this.connections.add(connection)
     return {
       onOpen() {},
-      onBytes: (chunk) => this.#guard(() => connection.onChunk(chunk, nowMs())),
+      onBytes: (chunk) =>
+        this.#guard(() =>
+          connection.onChunk(chunk, nowMs(), chunk.length, this.#turns.noteSender(connection)),
+        ),
       onDrain() {},
       onClosed: () => {
         this.connections.delete(connection)

@@ -103,7 +103,10 @@ export function createHarness({ keeps = false, memory = new ClientMemory() } = {
       connection.onChunk(Buffer.from(text, 'latin1'), nowMs)
       turns.flush()
     }
-    return { connection, sink, places, closed, handler, say, received: () => sink.sent.join('') }
+    /** Delivers a read as the server does, without ending the event loop iteration. */
+    const read = (text: string) =>
+      connection.onChunk(Buffer.from(text, 'latin1'), 1000, text.length, turns.noteSender(connection))
+    return { connection, sink, places, closed, handler, say, read, received: () => sink.sent.join('') }
   }
   /** Runs turns until no connection waits; returns the ids in the order in which they were served. */
   const runTurns = () => {
@@ -117,5 +120,5 @@ export function createHarness({ keeps = false, memory = new ClientMemory() } = {
     }
     return served
   }
-  return { turns, limits, stats, join, moments, runTurns }
+  return { wakeCount: () => wakes, turns, limits, stats, join, moments, runTurns }
 }

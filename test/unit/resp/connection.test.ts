@@ -12,6 +12,47 @@ test('replies to a chunk of requests are sent in order in one write', () => {
   assert.deepEqual(sink.sent, ['+PONG\r\n$1\r\na\r\n+PONG\r\n', '+PONG\r\n'])
 })
 
+test('the only active client gets its replies at once, and alternating clients at the end of the iteration', () => {
+  const { join, runTurns, wakeCount } = createHarness()
+  const [first, second] = [join(), join()]
+  for (const client of [first, second, first]) client.read('PING\r\n')
+  assert.deepEqual([first.sink.sent, second.sink.sent], [[], []])
+  runTurns()
+  first.read('ECHO a\r\nECHO b\r\n')
+  assert.deepEqual(first.sink.sent, ['+PONG\r\n+PONG\r\n', '$1\r\na\r\n$1\r\nb\r\n'])
+  assert.equal(wakeCount(), 0)
+})
+
+test('the only active client gets pending replies as soon as the last is known, but later messages in batches', () => {
+  const { join, runTurns, wakeCount } = createHarness()
+  const { connection, places, read, sink } = join()
+  read('LATE\r\n')
+  read('LATE\r\nPING\r\n')
+  connection.fillReply(places[1]!, Buffer.from(':2\r\n'))
+  assert.deepEqual(sink.sent, [])
+  connection.fillReply(places[0]!, Buffer.from(':1\r\n'))
+  assert.deepEqual(sink.sent, [':1\r\n:2\r\n+PONG\r\n'])
+  assert.equal(wakeCount(), 0)
+  for (const message of ['+a\r\n', '+b\r\n'])
+    connection.fillReply(connection.reserveReply(), Buffer.from(message))
+  runTurns()
+  assert.deepEqual(sink.sent.slice(1), ['+a\r\n+b\r\n'])
+})
+
+test('only a turn with several requests is scanned, from its first request on', () => {
+  const { handler, say } = createHarness().join()
+  const scannedCounts: number[] = []
+  let askedCount = 0
+  Object.assign(handler, {
+    shouldScan: () => ++askedCount === 1,
+    onLookAhead: ({ count }: { count: number }) => void scannedCounts.push(count),
+  })
+  const request = '*2\r\n$4\r\nECHO\r\n$1\r\na\r\n'
+  for (const count of [1, 40, 40]) say(request.repeat(count))
+  assert.deepEqual(scannedCounts, [32, 8])
+  assert.equal(askedCount, 2)
+})
+
 test('a protocol error is sent after earlier replies and closes the connection', () => {
   const { stats, join } = createHarness()
   const { sink, say, received, connection, closed } = join()
