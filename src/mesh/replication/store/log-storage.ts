@@ -4,7 +4,8 @@
  * A busy log turns over several times a second. With new memory for each slab, page faults and the garbage collections that
  * V8 starts for external memory would be a third of a node's CPU time.
  *
- * Each log fills its own slabs, because one entry of a quiet shard would otherwise keep a slab of a busy one alive.
+ * Each log fills its own slabs, because one entry of a quiet shard would otherwise keep a slab of a busy one alive. A long batch
+ * gets a slab of its own.
  */
 import { copyBytes, withView } from '../../../../resp/index.ts'
 import type { Payload, PayloadStorage } from '../../../raft/store.ts'
@@ -13,7 +14,11 @@ import { COPIED_BYTES_MAX, PayloadSpan, spanOf } from './payload-span.ts'
 const SLAB_BYTES_MIN = 4096
 /** At most a quarter of a slab is wasted because the next batch does not fit. */
 const BATCHES_PER_SLAB_MIN = 4
-const SLAB_BYTES_MAX = BATCHES_PER_SLAB_MIN * COPIED_BYTES_MAX
+/** Batches up to this length share slabs. */
+export const PACKED_BYTES_MAX = 256 * 1024
+const SLAB_BYTES_MAX = BATCHES_PER_SLAB_MIN * PACKED_BYTES_MAX
+/** The slabs of long batches come in few sizes, so that they can be used again. Less than a fifth of one is wasted. */
+const SIZES_PER_DOUBLING = 4
 /** Slabs grow with their log, so that a small log has small slabs. */
 const SLABS_PER_LOG = 16
 /** Longer than a quiet log waits between two trims. */
@@ -22,7 +27,7 @@ const UNUSED_MS_MAX = 15_000
 /** The free slabs of all logs of a node. */
 export class LogSlabPool {
   bytes = 0
-  /** By size, which is a power of two. */
+  /** By size. */
   readonly #free = new Map<number, Buffer[]>()
   #wasUsed = false
   #usedMs = 0
@@ -74,7 +79,8 @@ export class LogStorage implements PayloadStorage {
   keep(payload: Payload): PayloadSpan {
     const { bytes, end, length, start } = spanOf(payload)
     if (length > COPIED_BYTES_MAX) return new PayloadSpan(bytes, start, length)
-    const slab = this.#slabWithRoom(length)
+    const slab =
+      length > PACKED_BYTES_MAX ? this.#addSlab(ownSlabBytesFor(length)) : this.#slabWithRoom(length)
     const copy = new PayloadSpan(slab.bytes, slab.usedBytes, length)
     copyBytes(bytes, start, end, slab.bytes, slab.usedBytes)
     slab.usedBytes += length
@@ -108,10 +114,20 @@ export class LogStorage implements PayloadStorage {
       BATCHES_PER_SLAB_MIN * length,
       this.#slabBytes / SLABS_PER_LOG,
     )
-    const bytes = this.#pool.take(Math.min(SLAB_BYTES_MAX, 2 ** Math.ceil(Math.log2(wantedBytes))))
+    this.#current = this.#addSlab(Math.min(SLAB_BYTES_MAX, 2 ** Math.ceil(Math.log2(wantedBytes))))
+    return this.#current
+  }
+
+  #addSlab(size: number): Slab {
+    const bytes = this.#pool.take(size)
     const slab = { bytes, usedBytes: 0, batchCount: 0, isShared: false }
     this.#slabs.set(bytes, slab)
     this.#slabBytes += bytes.length
-    return (this.#current = slab)
+    return slab
   }
+}
+
+function ownSlabBytesFor(length: number): number {
+  const stepBytes = 2 ** Math.floor(Math.log2(length)) / SIZES_PER_DOUBLING
+  return Math.ceil(length / stepBytes) * stepBytes
 }

@@ -32,7 +32,7 @@ export function spanOf(payload: Payload): PayloadSpan {
 }
 
 /** A log copies the batches up to this length, and keeps longer ones as they are. */
-export const COPIED_BYTES_MAX = 256 * 1024
+export const COPIED_BYTES_MAX = 4 * 1024 * 1024
 
 /** Returns a batch that may be appended to a log, although the caller will soon overwrite these bytes. */
 export function borrowBatch(bytes: Buffer, start: number, end: number): PayloadSpan {

@@ -3,7 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LogSlabPool, LogStorage } from '../../../../src/mesh/replication/store/log-storage.ts'
+import {
+  LogSlabPool,
+  LogStorage,
+  PACKED_BYTES_MAX,
+} from '../../../../src/mesh/replication/store/log-storage.ts'
 import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../../src/mesh/replication/store/payload-span.ts'
 import type { Payload } from '../../../../src/raft/store.ts'
 
@@ -33,7 +37,23 @@ test('a log that turns over keeps its batches intact, and stops needing new memo
   assert.ok(buffers.size < 50, `${buffers.size} slabs`)
 })
 
-for (const length of [1000, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
+test('long batches of similar lengths reuse their slabs, and fill at least four fifths of them', () => {
+  const storage = new LogStorage(new LogSlabPool())
+  const buffers = new Set<Buffer>()
+  let previous = keepFilled(storage, 1_000_000, 0)
+  for (let index = 1; index < 20; index++) {
+    const kept = keepFilled(storage, 1_000_000 + 10_000 * index, index)
+    const { bytes, length } = spanOf(kept)
+    buffers.add(bytes)
+    assert.ok(length >= 0.8 * bytes.length)
+    assertFilled(previous, index - 1)
+    storage.release(previous)
+    previous = kept
+  }
+  assert.equal(buffers.size, 4)
+})
+
+for (const length of [1000, PACKED_BYTES_MAX, PACKED_BYTES_MAX + 1, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
   test(`a batch of ${length} bytes must not be read after its release, unless it was shared`, () => {
     const storage = new LogStorage(new LogSlabPool())
     const kept = keepFilled(storage, length, 1)
