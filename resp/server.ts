@@ -257,6 +257,7 @@ class Listener implements RunningServer {
       sink.connection = connection
       this.connections.set(connection.id, connection)
       this.#sinks.add(sink)
+      this.#turns.noteSender(connection)
       if (!connection.handler.isAuthenticated) this.#unauthenticated.add(connection)
     } catch (error) {
       onError?.('connection', error)

@@ -42,7 +42,7 @@ export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
   }
 
   /**
-   * Call for each read from a socket. Returns true if the previous read was also this client's. It is then probably the only
+   * Call when a client connects or sends. Returns true if the previous such event was also this client's. It is then probably the only
    * active one, and waiting for the end of the iteration would only delay its replies.
    */
   noteSender({ id }: Conn): boolean {

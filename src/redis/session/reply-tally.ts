@@ -14,13 +14,15 @@ import type { QueuedCommand } from './transaction.ts'
 const MINUS = 45
 const ASTERISK = 42
 const INITIAL_CAPACITY = 4
+/** A client that only reads from the primary never needs a ring. */
+const NO_COMMANDS = new Int32Array(0)
 
 export class ReplyTally {
   readonly #node: NodeState
   readonly #session: Session
   readonly #connection: Connection
   /** Ring buffer of command numbers (or -1), indexed by placeholder & (length - 1). */
-  #commands = new Int32Array(INITIAL_CAPACITY).fill(-1)
+  #commands = NO_COMMANDS
   /** The queued commands of each pending EXEC, by placeholder. */
   #queues: Map<number, readonly QueuedCommand[]> | null = null
   #timedPlaceholder = -1
@@ -94,7 +96,7 @@ export class ReplyTally {
 
   #grow(placeholder: number): void {
     const old = this.#commands
-    this.#commands = new Int32Array(old.length * 2).fill(-1)
+    this.#commands = new Int32Array(Math.max(INITIAL_CAPACITY, old.length * 2)).fill(-1)
     for (let earlier = Math.max(0, placeholder - old.length); earlier < placeholder; earlier++) {
       this.#commands[earlier & (this.#commands.length - 1)] = old[earlier & (old.length - 1)]!
     }

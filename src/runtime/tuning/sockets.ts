@@ -11,15 +11,22 @@ interface SocketInternals {
   [key: symbol]: unknown
 }
 
+/** The private keys of a socket's read buffer and callback. They are the same for all sockets, and slow to find. */
+let readKeys: { readonly bufferKey: symbol | undefined; readonly callbackKey: symbol | undefined } | undefined
+
+function keyOf(socket: object, name: string): symbol | undefined {
+  return Object.getOwnPropertySymbols(socket).find(({ description }) => description === name)
+}
+
 export const tunedSocketIo: SocketIo = {
   // Equivalent to the `onread` option, which Node.js offers only for outgoing connections. Without it, each read allocates 64 KiB.
   read(socket, sharedBuffer, onRead) {
     standardSocketIo.read(socket, sharedBuffer, onRead)
     const internals = socket as unknown as SocketInternals
-    const symbols = Object.getOwnPropertySymbols(socket)
-    const bufferKey = symbols.find(({ description }) => description === 'kBuffer')
-    const callbackKey = symbols.find(({ description }) => description === 'kBufferCb')
-    if (!bufferKey || !callbackKey || !internals._handle?.useUserBuffer) return
+    if (!internals._handle?.useUserBuffer) return
+    readKeys ??= { bufferKey: keyOf(socket, 'kBuffer'), callbackKey: keyOf(socket, 'kBufferCb') }
+    const { bufferKey, callbackKey } = readKeys
+    if (!bufferKey || !callbackKey) return
     // Direct reads would overtake bytes that the stream has already buffered.
     if (socket.readableLength > 0) return
     internals[bufferKey] = sharedBuffer
