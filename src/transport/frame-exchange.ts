@@ -134,19 +134,18 @@ export class Exchange {
   }
 
   reply(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
-    const request = this.inboundRequests.get(correlation)
-    const findValues = this.compression?.inReplies.get(request!)
-    this.#markReplied(correlation)
+    const request = this.#markReplied(correlation)
+    const findValues = this.compression?.inReplies.get(request)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
       this.putFailure(correlation, 'unanswered', 'the reply is too long')
-    } else if (this.context.gate?.isWithdrawn === true && request!.waitsForDisk === true) {
+    } else if (this.context.gate?.isWithdrawn === true && request.waitsForDisk === true) {
       this.putFailure(correlation, 'unanswered', WITHDRAWN)
     } else if (!hasCapacityFor(bytes, this.output.queuedBytes, this.context.limits.replyBytesMax)) {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer is not reading its replies')
     } else {
-      this.put(verbs.reply, correlation, fields, body, start, end, findValues, request!.waitsForDisk)
+      this.put(verbs.reply, correlation, fields, body, start, end, findValues, request.waitsForDisk)
     }
   }
 
@@ -335,9 +334,11 @@ export class Exchange {
     this.put(verbs.failure, correlation, fields, EMPTY_BODY, 0, 0)
   }
 
-  #markReplied(correlation: number): void {
-    if (this.inboundRequests.take(correlation) === undefined)
-      throw new Error(`no pending request has the number ${correlation}`)
+  /** Returns the verb of the request. */
+  #markReplied(correlation: number): VerbSpec {
+    const verb = this.inboundRequests.take(correlation)
+    if (verb === undefined) throw new Error(`no pending request has the number ${correlation}`)
+    return verb
   }
 }
 

@@ -187,6 +187,8 @@ export type CallbackOf<Spec extends VerbSpec> = Spec extends unknown ? Callback<
 /** The view of a link that verb handlers use. */
 export interface PeerChannel {
   readonly peer: PeerIdentity
+  /** The size of the send queue. */
+  readonly queuedBytes: number
   readonly fencing: LinkFencing
   /** Returns false if the frame was dropped. */
   send<Spec extends VerbSpec>(

@@ -38,12 +38,17 @@ export class SequenceMap<Value> {
 
   /** Removes the value, and returns it. */
   take(number: number): Value | undefined {
-    const value = this.get(number)
-    if (value === undefined) return undefined
     const at = number & (BUCKET_COUNT - 1)
-    if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = undefined
-    else this.#displaced.delete(number)
+    const value = this.#values[at]
+    if (this.#numbers[at] !== number || value === undefined) return this.#takeDisplaced(number)
+    this.#values[at] = undefined
     this.size--
+    return value
+  }
+
+  #takeDisplaced(number: number): Value | undefined {
+    const value = this.#displaced.get(number)?.value
+    if (this.#displaced.delete(number)) this.size--
     return value
   }
 

@@ -167,7 +167,7 @@ export class MeshRouting {
   #createForwardProtocol(): ForwardProtocol {
     const { clock, dispatch, executor, handlers, node, pool, queuesWhileDialing } = this.#deps
     const { replication, roles, selfId, soon, space, wake } = this.#deps
-    const { grantedLeases, heldLeases, readRounds, receipts, replicaView } = replication
+    const { grantedLeases, heldLeases, logWriter, readRounds, receipts, replicaView } = replication
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
     return new ForwardProtocol(
@@ -178,6 +178,7 @@ export class MeshRouting {
         grantedLeases,
         handlers,
         heldLeases,
+        logWriter,
         node,
         pool,
         queuesWhileDialing,
@@ -342,7 +343,8 @@ export class MeshRouting {
       onReplies: (peerId, bytes, start, end) => this.replyCache.onReplies(peerId, bytes, start, end),
       divide: (item, request) => this.scatterGather.divide(item, request),
       tryHandle: (session, args) =>
-        this.#waitsForEarlierFrame(session, args) || this.internalCommands.tryHandle(session, args),
+        (this.parking.count > 0 && this.#waitsForEarlierFrame(session, args)) ||
+        this.internalCommands.tryHandle(session, args),
       refusalOf: (args, error) => this.internalCommands.refusalOf(args, error),
     }
   }

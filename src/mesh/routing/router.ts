@@ -39,7 +39,7 @@ import {
 import { populateItem, TurnBarriers } from './admission/turn-barriers.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import type { Fencing } from './forwarding/fencing.ts'
-import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
+import { clientNumberOf } from './forwarding/forward-codec.ts'
 import { Forwarded, writePermitOf } from './forwarding/forwarded-requests.ts'
 import type { Parking } from './forwarding/parking.ts'
 import {
@@ -66,7 +66,7 @@ import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
-import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
+import { checkShardChannels } from './pubsub/shard-channels.ts'
 import type { ReplyCache } from './reply-cache/reply-cache.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
@@ -176,19 +176,20 @@ export class Router implements RequestRouter {
       if (!session.isForwarded) return this.#park(session, args, NO_OWNERS)
     }
     const { parking } = this.#deps
-    if (parking.wouldOvertake(session) && (needsOwners(spec) || isPublishCommand(spec)))
+    if (parking.wouldOvertake(session) && (needsOwners(spec) || spec.isPublish))
       return this.#postpone(session, args)
     if (this.#deps.space.encoders.open.size > 0 && !this.#admitDuringEncoding(session, spec, args))
       return false
     if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
-    const { first, last } = spec.keys
-    if (first !== 0 && first === last && spec.findKeys === undefined) {
+    const { first } = spec.keys
+    if (spec.hasOneKey) {
       const { grantedLeases, space } = this.#deps
-      if (grantedLeases.count === 0 && this.#servesAll(session)) return true
+      // While replicas hold leases, a read waits for them only if its own slot has changed.
+      const needsSlot = grantedLeases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isForwarded
+      if (!needsSlot && this.#servesAll(session)) return true
       const slot = space.lookAhead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
       if (!this.#isServed(session, slot)) return this.#admitSlot(session, spec, args, slot)
-      if (grantedLeases.count > 0 && (spec.flags & READONLY) !== 0 && !session.isForwarded)
-        this.#barriers.readSlot = slot
+      if (needsSlot) this.#barriers.readSlot = slot
       return true
     }
     if (first === 0 && spec.findKeys === undefined) return this.#admitKeyless(session, spec, args)
@@ -370,7 +371,7 @@ export class Router implements RequestRouter {
 
   /** A node that has yet to find its peers would publish only to its own subscribers. */
   #needsPeers(spec: CommandSpec): boolean {
-    if (needsOwners(spec) || isPublishCommand(spec)) return true
+    if (needsOwners(spec) || spec.isPublish) return true
     return this.#deps.scriptsNeedLinks && spec.group === 'scripting'
   }
 
@@ -390,7 +391,7 @@ export class Router implements RequestRouter {
       if (!isLocal && !this.#deps.scatterGather.transactions.routeExec(session, args)) return false
       return session.transaction?.slot !== -1 || !this.#parkBehindEarlier(session, args)
     }
-    if (isPublishCommand(spec)) return this.#admitPublish(session, spec, args)
+    if (spec.isPublish) return this.#admitPublish(session, spec, args)
     if (mustFollowEarlierRequests(spec) && this.#parkBehindEarlier(session, args)) return false
     if (spec.crossNode !== 'all-nodes') return true
     const { node, roles, scatterGather } = this.#deps
@@ -414,7 +415,7 @@ export class Router implements RequestRouter {
    */
   #parkBehindEarlier(session: Session, args: Args): boolean {
     const { forwards, parking } = this.#deps
-    const client = clientOf(clientFlagsOf(session))
+    const client = clientNumberOf(session)
     if (session.isForwarded || session === this.#caughtUp || !forwards.mayHavePending(client)) return false
     this.#park(session, args, EARLIER)
     if (!parking.has(session)) return true
@@ -540,7 +541,7 @@ export class Router implements RequestRouter {
     const role = roles.roles[slot]!
     if ((spec.flags & PUBSUB) !== 0) return this.#admitChannels(session, spec, args)
     if (role === SERVING) return this.#admitServed(session, spec, args, slot)
-    if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isForwarded) {
+    if ((spec.flags & READONLY) !== 0 && acceptsStaleReads(session) && !session.isForwarded) {
       // Replicated writes do not wake blocked clients, so blocking reads go to the primary. So do reads that the client
       // caches.
       const { call, replicaView, space } = this.#deps
@@ -563,7 +564,7 @@ export class Router implements RequestRouter {
 
   #admitChannels(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!this.#mayRedirect(session, spec, args))
-      return isPublishCommand(spec)
+      return spec.isPublish
         ? this.#admitPublish(session, spec, args)
         : !this.#parkBehindEarlier(session, args)
     const refusal = checkShardChannels(spec, args, this.#keys, this.#deps.roles, this.settings, session)
@@ -607,7 +608,7 @@ export class Router implements RequestRouter {
     const peerId = roles.primaryId(slot)
     if (peerId === undefined || peerId === this.#deps.selfId)
       assertionFailed('A request is forwarded only if another node is the primary.', { slot, peerId })
-    if (!isPublishCommand(spec) && this.#mayRedirect(session, spec, args)) {
+    if (!spec.isPublish && this.#mayRedirect(session, spec, args)) {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
@@ -626,16 +627,11 @@ export class Router implements RequestRouter {
     }
     if (spec.script !== undefined) this.#scripts.prepare(spec, args)
     // Treat a publish as a write, so that retries cannot deliver it twice.
-    const item = populateItem(
-      forwards.items.take(),
-      session,
-      slot,
-      isPublishCommand(spec) || spec.mayWrite(args),
-    )
-    item.isOneKey = spec.keys.first !== 0 && spec.keys.first === spec.keys.last && spec.findKeys === undefined
+    const item = populateItem(forwards.items.take(), session, slot, spec.isPublish || spec.mayWrite(args))
+    item.isOneKey = spec.hasOneKey
     // In sharded mode, `#keys` is already loaded for any multi-key request.
     item.isOneSlot = !item.isOneKey && !roles.isSinglePrimary && isOneSlot(this.#keys.slots, slot)
-    item.isFullyLogged = spec.script === undefined ? !isPublishCommand(spec) : session.writeLevel !== 'one'
+    item.isFullyLogged = spec.script === undefined ? !spec.isPublish : session.writeLevel !== 'one'
     if (session.replyMode === 'on') {
       item.placeholder = session.connection.reserveReply()
       item.receiver = session.connection

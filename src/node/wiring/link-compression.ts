@@ -12,8 +12,9 @@ import { isFragment } from '../../mesh/replication/wire/fragments.ts'
 import { findEffects } from '../../mesh/replication/wire/message-codec.ts'
 import {
   EARLY_BYTES,
+  headsOffset,
   parseEarlyPrefix,
-  rawRequestsOffset,
+  REQUESTS_OFFSET,
 } from '../../mesh/routing/forwarding/forward-codec.ts'
 import {
   argumentCountAt,
@@ -44,7 +45,7 @@ export function linkCompression(
     isForAllLinks: compression === 'all',
     dataCenter: dcOf(roles),
     inFrames: new Map<VerbSpec, FindValues>([
-      [verbs.forward, (body, onValue) => findValuesInResp(body, rawRequestsOffset(body), onValue)],
+      [verbs.forward, findValuesInRequests],
       [verbs.shard, findValuesInShardMessage],
     ]),
     inReplies: new Map<VerbSpec, FindValues>([[verbs.forward, findValuesInReplies]]),
@@ -56,6 +57,10 @@ function findValuesInShardMessage(body: Buffer, onValue: OnValue, fields: readon
   findEffects(body, (offset, end) =>
     findValuesInEffects(body.subarray(offset, end), (start, stop) => onValue(offset + start, offset + stop)),
   )
+}
+
+function findValuesInRequests(body: Buffer, onValue: OnValue): void {
+  findValuesInResp(body.subarray(0, headsOffset(body)), REQUESTS_OFFSET, onValue)
 }
 
 function findValuesInReplies(body: Buffer, onValue: OnValue): void {

@@ -18,9 +18,11 @@ import {
   type Group,
   type IndirectKeyFinder,
   type KeyFinder,
+  MAY_REPLICATE,
   MAY_WRITE,
   MOVABLE_KEYS,
   NO_MANDATORY_KEYS,
+  PUBSUB,
   READONLY,
   type ReplicaRead,
   type ReplyCaching,
@@ -91,6 +93,10 @@ export class CommandSpec {
   readonly deprecated: Command['deprecated']
   readonly isSystem: boolean
   readonly isSelfEffect: boolean
+  /** The only key is the argument at `keys.first`. */
+  readonly hasOneKey: boolean
+  /** PUBLISH or SPUBLISH. */
+  readonly isPublish: boolean
   /** Cheap and constant-time: consecutive calls are timed together instead of one by one. */
   readonly isTimedInBatches: boolean
 
@@ -148,6 +154,9 @@ export class CommandSpec {
     this.deprecated = command.deprecated
     this.isSystem = command.isSystem === true
     this.isSelfEffect = command.effect === 'self'
+    this.hasOneKey =
+      this.keys.first !== 0 && this.keys.first === this.keys.last && this.findKeys === undefined
+    this.isPublish = (command.flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)
     this.isTimedInBatches = command.isTimedInBatches ?? (command.flags & FAST) !== 0
     this.handler = command.run ?? command.serve ?? noHandler
     this.#validate()

@@ -103,6 +103,8 @@ export class GrantedLeases implements LeaseHolders {
   readonly counters = { granted: 0, refused: 0, revoked: 0, late: 0 }
   /** For each slot, the last entry that changed it. Updated only while there are holders, since a new holder has all earlier entries. */
   readonly lastChangeIndexes = new Float64Array(SLOT_COUNT)
+  /** Number of lease holders. While it is 0, every entry is visible. */
+  count = 0
   /** Number of writes from this node's own clients. */
   ownWriteCount = 0
   #forwardedWriteCount = 0
@@ -122,11 +124,6 @@ export class GrantedLeases implements LeaseHolders {
   constructor(deps: GrantedLeasesDeps) {
     this.#deps = deps
     deps.handlers.bind('lease', (from, frame) => this.#onRequest(from, frame))
-  }
-
-  /** Number of lease holders. While it is 0, every entry is visible. */
-  get count(): number {
-    return this.#holders.length
   }
 
   /** The index of the latest entry, which may still be open. */
@@ -412,7 +409,7 @@ export class GrantedLeases implements LeaseHolders {
     const { logWriter, clock } = this.#deps
     if (untilMs < grant.untilMs) assertionFailed('A lease is never shortened.', { id: grant.id })
     grant.untilMs = untilMs
-    if (!this.#holders.includes(grant)) this.#holders.push(grant)
+    if (!this.#holders.includes(grant)) this.count = this.#holders.push(grant)
     logWriter.leaseHolders = this
     const checkExpiry = (): void => {
       if (grant.untilMs !== untilMs) return
@@ -430,6 +427,7 @@ export class GrantedLeases implements LeaseHolders {
     const at = this.#holders.indexOf(holder)
     if (at === -1) return
     this.#holders.splice(at, 1)
+    this.count = this.#holders.length
     holder.untilMs = holder.timedIndex = 0
     if (this.count === 0) this.#deps.logWriter.leaseHolders = null
     this.#release()

@@ -94,6 +94,8 @@ export class SlotRoles {
   pendingSlot = -1
   /** Whether the writes of some shard must wait. */
   hasWritePause = false
+  /** Whether some requests must not run although their slot is SERVING: `hasQuorumLoss` or `hasWritePause`. */
+  isRestricted = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
   isInTransition = false
   #topologyChangedMs = Number.NEGATIVE_INFINITY
@@ -108,11 +110,6 @@ export class SlotRoles {
   /** Whether this node shares ownership of any slot with another node. */
   get hasPeers(): boolean {
     return this.peerIds.length > 0
-  }
-
-  /** Whether some requests must not run although their slot is SERVING. */
-  get isRestricted(): boolean {
-    return this.hasQuorumLoss || this.hasWritePause
   }
 
   /** Sets the roles from the state of the shards. */
@@ -133,6 +130,7 @@ export class SlotRoles {
     this.pendingSlot = shards.find(({ role }) => role === PENDING)?.slots.first ?? -1
     this.hasQuorumLoss = shards.some(({ isQuorumLost }) => isQuorumLost)
     this.hasWritePause = shards.some(({ isWritePaused }) => isWritePaused)
+    this.isRestricted = this.hasQuorumLoss || this.hasWritePause
   }
 
   #noteChange({ isQuorumLost, isWritePaused, primaryId, role, slots }: ShardRole, nowMs: number): void {

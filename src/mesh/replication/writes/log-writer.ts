@@ -90,6 +90,11 @@ export class LogWriter implements EffectRoute {
     return this.hasTouched ? this.#lastTouched().receipts : null
   }
 
+  /** Whether the current request has logged a message. */
+  get isPublishing(): boolean {
+    return this.hasTouched && this.#lastTouched().messages.isPublishing
+  }
+
   /** Whether effects are waiting for the end of the event loop iteration. */
   get hasOpen(): boolean {
     return this.openBytes > 0
@@ -244,11 +249,10 @@ export class LogWriter implements EffectRoute {
     wake()
   }
 
-  /** The index of the entry whose application by this peer commits the touched writes, or 0 if its copy is not enough. */
+  /** The index of the entry whose application by this peer commits all writes so far, or 0 if its copy is not enough. */
   sharedIndexWith(peerId: string): number {
     const batch = this.soleBatch
-    // The reply of a publisher follows its messages, which wait for the commit.
-    if (batch === undefined || batch.messages.isPublishing) return 0
+    if (batch === undefined) return 0
     const coordinator = this.#deps.linkedMember(peerId)
     const { primary } = batch.shard
     const isShared =

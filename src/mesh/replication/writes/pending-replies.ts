@@ -11,7 +11,7 @@ import { ObjectPool } from '../../../../resp/index.ts'
 import type { Primary } from '../../../raft/primary/primary.ts'
 import type { Shard } from '../../../raft/shard.ts'
 import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
-import { dropFirst, retain } from '../../../runtime/scheduling/reused-lists.ts'
+import { retain } from '../../../runtime/scheduling/reused-lists.ts'
 import { slowestBytesPerMs } from '../../../transport/frame.ts'
 import type { Demand } from './outbox.ts'
 import type { Barrier } from './reply-barrier.ts'
@@ -28,18 +28,19 @@ class Wait {
   sequence = 0
   /** Set by the first tick that sees the wait, which saves reading the clock for each one. */
   sinceMs = Number.NaN
+  next: Wait | null = null
 }
 
 const POOL_SIZE_MAX = 1024
 
+/** A linked list, oldest first. */
 class WaitQueue {
   readonly shard: Shard
   readonly kind: 'writes' | 'reads' | 'all'
-  readonly waits: Wait[] = []
-  /** The waits before this one are over. */
-  head = 0
-  /** The waits before this one were seen by `takeDemand`. */
-  seenCount = 0
+  first: Wait | null = null
+  last: Wait | null = null
+  /** The first wait that `takeDemand` has not seen. */
+  firstNew: Wait | null = null
 
   constructor(shard: Shard, kind: WaitQueue['kind']) {
     this.shard = shard
@@ -50,6 +51,8 @@ class WaitQueue {
 export class PendingReplies {
   readonly limits = { confirmMs: 2000 }
   readonly counters = { expired: 0, discarded: 0, readsRefused: 0 }
+  /** The number of waits in all queues. */
+  count = 0
   readonly #clock: MeshClock
   /** Created on first use. A node is the primary of only a few shards. */
   readonly #queues: WaitQueue[] = []
@@ -59,12 +62,6 @@ export class PendingReplies {
 
   constructor(clock: MeshClock) {
     this.#clock = clock
-  }
-
-  get count(): number {
-    let count = 0
-    for (const { head, waits } of this.#queues) count += waits.length - head
-    return count
   }
 
   /** Whether a write has recently failed to commit in time. */
@@ -101,23 +98,19 @@ export class PendingReplies {
 
   /** Releases the replies that are settled. Their clients may continue within this call. */
   settle(): void {
-    if (this.#isSettling) return
+    if (this.count === 0 || this.#isSettling) return
     this.#isSettling = true
-    for (const queue of this.#queues) {
-      while (queue.head < queue.waits.length && this.#trySettle(queue, queue.waits[queue.head]!));
-      this.#compact(queue)
-    }
+    for (const queue of this.#queues) while (queue.first !== null && this.#trySettle(queue, queue.first));
     this.#isSettling = false
   }
 
   onTick(): void {
     const nowMs = this.#clock.pausableMs()
     for (const queue of this.#queues) {
-      const { waits } = queue
-      for (let at = waits.length - 1; at >= queue.head && Number.isNaN(waits[at]!.sinceMs); at--)
-        waits[at]!.sinceMs = nowMs
-      while (queue.head < waits.length && nowMs >= this.#deadlineOf(queue, waits[queue.head]!)) {
-        const isRead = waits[queue.head]!.sequence !== 0
+      for (let wait = queue.first; wait !== null; wait = wait.next)
+        if (Number.isNaN(wait.sinceMs)) wait.sinceMs = nowMs
+      while (queue.first !== null && nowMs >= this.#deadlineOf(queue, queue.first)) {
+        const isRead = queue.first.sequence !== 0
         this.counters.expired++
         if (queue.kind === 'writes') this.#expiredMs = nowMs
         if (isRead) this.#take(queue).onReadRefused()
@@ -125,7 +118,7 @@ export class PendingReplies {
       }
     }
     this.settle()
-    retain(this.#queues, ({ head, shard, waits }) => head < waits.length || shard.primary !== null)
+    retain(this.#queues, ({ first, shard }) => first !== null || shard.primary !== null)
   }
 
   #queueOf(shard: Shard, kind: WaitQueue['kind']): WaitQueue {
@@ -135,8 +128,8 @@ export class PendingReplies {
     return queue
   }
 
-  #add({ head, waits }: WaitQueue, barrier: Barrier, shard: Shard, index: number, sequence: number): void {
-    const last = waits.length > head ? waits[waits.length - 1]! : undefined
+  #add(queue: WaitQueue, barrier: Barrier, shard: Shard, index: number, sequence: number): void {
+    const { last } = queue
     if (last?.barrier === barrier && last.primary === shard.primary && last.sequence === sequence) {
       last.index = index
       return
@@ -150,7 +143,11 @@ export class PendingReplies {
     wait.firstIndex = wait.index = index
     wait.sequence = sequence
     wait.sinceMs = Number.NaN
-    waits.push(wait)
+    if (last === null) queue.first = wait
+    else last.next = wait
+    queue.last = wait
+    queue.firstNew ??= wait
+    this.count++
   }
 
   #trySettle(queue: WaitQueue, wait: Wait): boolean {
@@ -186,18 +183,15 @@ export class PendingReplies {
   }
 
   #take(queue: WaitQueue): Barrier {
-    const wait = queue.waits[queue.head++]!
+    const wait = queue.first!
+    queue.first = wait.next
+    if (queue.last === wait) queue.last = null
+    if (queue.firstNew === wait) queue.firstNew = wait.next
+    this.count--
     const barrier = wait.barrier!
-    wait.barrier = wait.shard = wait.primary = null
+    wait.barrier = wait.shard = wait.primary = wait.next = null
     this.#pool.release(wait)
     return barrier
-  }
-
-  #compact(queue: WaitQueue): void {
-    if (2 * queue.head < queue.waits.length) return
-    dropFirst(queue.waits, queue.head)
-    queue.seenCount = Math.max(0, queue.seenCount - queue.head)
-    queue.head = 0
   }
 }
 
@@ -210,9 +204,8 @@ function isFollowedByCommit({ index, shard, term }: Wait): boolean {
 }
 
 function hasNewAwaited(queue: WaitQueue): boolean {
-  const { head, seenCount, waits } = queue
-  queue.seenCount = waits.length
-  for (let at = Math.max(head, seenCount); at < waits.length; at++)
-    if (waits[at]!.barrier!.isAwaited) return true
+  const { firstNew } = queue
+  queue.firstNew = null
+  for (let wait = firstNew; wait !== null; wait = wait.next) if (wait.barrier!.isAwaited) return true
   return false
 }

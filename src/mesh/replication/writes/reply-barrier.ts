@@ -33,6 +33,8 @@ export class Barrier {
   isAwaited = true
   readonly #owner: BarrierOwner
   #forAll: Barrier | null = null
+  /** Whether this barrier or the nested one has failed. */
+  #hasFailures = false
   #waitingFor = 0
   #isSealed = false
   /** Some of the writes have taken effect, or may still do so. */
@@ -46,7 +48,7 @@ export class Barrier {
 
   /** Prepares a successfully completed barrier for reuse. */
   reset(): void {
-    if (this.#waitingFor !== 0 || this.#hasFailures())
+    if (this.#waitingFor !== 0 || this.#hasFailures)
       assertionFailed('Only a committed barrier may be reused.')
     this.isAwaited = true
     this.#forAll = null
@@ -61,9 +63,8 @@ export class Barrier {
 
   /** Separate from `at`, because a function containing a closure in any branch allocates on every call. */
   #makeForAll(): Barrier {
-    const ended = (): void => this.completeOne()
     this.expectOneMore()
-    return new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
+    return new Barrier(true, { onConfirmed: () => this.completeOne(), onUnconfirmed: () => this.#failOne() })
   }
 
   /** Whether replies with these `waitOf` flags are invalid. */
@@ -104,28 +105,28 @@ export class Barrier {
   /** A later primary has committed a log without these writes. */
   onWritesDiscarded(): void {
     this.hasUnknownOutcome = true
-    this.completeOne()
+    this.#failOne()
   }
 
   onOutcomeUnknown(): void {
     this.#mayHaveEffect = true
     this.hasUnknownOutcome = true
-    this.completeOne()
+    this.#failOne()
   }
 
   onReadRefused(): void {
     this.hasRefusedReads = true
+    this.#failOne()
+  }
+
+  #failOne(): void {
+    this.#hasFailures = true
     this.completeOne()
   }
 
   #release(): void {
-    if (this.#hasFailures()) this.#owner.onUnconfirmed()
+    if (this.#hasFailures) this.#owner.onUnconfirmed()
     else this.#owner.onConfirmed()
-  }
-
-  #hasFailures(): boolean {
-    if (this.hasUnknownOutcome || this.hasRefusedReads) return true
-    return this.#forAll === null ? false : this.#forAll.#hasFailures()
   }
 }
 

@@ -132,8 +132,10 @@ export class TurnBarriers {
     const { connection } = session
     const forwarded = connection instanceof Forwarded ? connection : undefined
     const wantsAll = session.writeLevel === 'all'
-    if (forwarded !== undefined && logWriter.hasTouched && receipts.writer)
-      forwarded.addReceipt(receipts.writer, length)
+    if (forwarded !== undefined && logWriter.hasTouched) {
+      const { writer } = receipts
+      if (writer !== null) forwarded.addReceipt(writer, length)
+    }
     // A request that has changed data must never wait as a read, because a failed read is refused and repeated. So if a
     // script or transaction at level ONE has read above that level, its commit confirms those reads.
     if (session.writeLevel === 'one' && !readRounds.hasNoted) logWriter.skipCommit()
@@ -143,13 +145,11 @@ export class TurnBarriers {
     if (logWriter.hasTouched || readRounds.hasNoted) {
       const wait =
         waitOf(wantsAll, isWrite, isReadConfirmed) | (isIrreversible(call, session) ? IS_IRREVERSIBLE : 0)
+      // The reply of a publisher cannot be early. It follows its messages, which wait for the commit.
       const barrier =
         forwarded === undefined
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
-          : forwarded.barrierFor(
-              wait,
-              wantsAll || readRounds.hasNoted ? 0 : logWriter.sharedIndexWith(forwarded.remoteAddress),
-            )
+          : forwarded.barrierFor(wait, !wantsAll && !readRounds.hasNoted && !logWriter.isPublishing)
       logWriter.joinTouched(barrier)
       if (readRounds.hasNoted) readRounds.join(barrier)
     }

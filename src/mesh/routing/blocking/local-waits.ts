@@ -35,7 +35,7 @@ import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import {
   databaseOf,
   isRead,
-  rawRequestsOffset,
+  rawRequestsOf,
   replyOf,
   requestBody,
   withoutClient,
@@ -124,12 +124,9 @@ class ServedWait extends Forwarded implements PacedWait {
       )
   }
 
-  override barrierFor(wait: number, index: number): Barrier {
+  override barrierFor(wait: number, mayReplyEarly: boolean): Barrier {
     this.onServing()
-    const barrier = super.barrierFor(wait, index)
-    // If the coordinator fails to apply the entry, it waits for the committed reply.
-    barrier.isAwaited = true
-    return barrier
+    return super.barrierFor(wait, mayReplyEarly)
   }
 }
 
@@ -222,7 +219,7 @@ export class LocalWaits {
           generation,
           waitId,
           caller,
-          request: body.subarray(rawRequestsOffset(body)),
+          request: rawRequestsOf(body),
           reply,
         })
       })
@@ -335,7 +332,10 @@ export class LocalWaits {
     }
   }
 
-  /** Sends early replies. Called after this event loop iteration's writes have been sent to the replicas. */
+  /**
+   * Sends early replies. Called after this event loop iteration's writes have been sent to the replicas. Their acks stay urgent,
+   * because a coordinator that fails to apply the entry waits for the committed reply.
+   */
   flush(): void {
     if (this.#served.length === 0) return
     for (const [wait, waitId] of this.#served.splice(0)) {

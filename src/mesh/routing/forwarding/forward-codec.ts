@@ -1,30 +1,32 @@
 /**
  * Wire format for forwarded requests and their replies.
  *
- *   requests   u32 count | u32 frame | { u16 head | u32 client flags }*    | concatenated raw requests
- *   replies    u32 count | { u32 length }*                                 | concatenated raw replies
- *   early      u32 2^32 - 1 | f64 index | f64 number                       | replies
+ *   requests   u32 count | u32 frame | concatenated raw requests | { u16 head | u32 client flags }*
+ *   replies    u32 count | { u32 length }* | concatenated raw replies
+ *   early      u32 2^32 - 1 | f64 index | f64 number | replies
  *
  * `head` is a per-request header with the database index and flags. Requests and replies are sent as RESP bytes without
  * re-encoding. The client flags carry the session state that the primary needs: the protocol version, whether reads
  * update the access time or are tracked, the consistency levels, and a number identifying the client. A reply of length DEFERRED is
  * fetched later (reply-backlog.ts). Early replies are valid once the coordinator has applied the log up to the index; otherwise
  * it queries their outcome by number (early-replies.ts).
+ *
+ * The heads come last, so that a coordinator can copy each request straight to its place in the frame.
  */
-import { copyBytes } from '../../../../resp/index.ts'
 import { LEVELS, type Level } from '../../../redis/session/consistency-level.ts'
+import type { Session } from '../../../redis/session/session.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 
-/** Request count and frame number. */
-const PREFIX_BYTES = 8
+/** The raw requests follow the request count and the frame number. */
+export const REQUESTS_OFFSET = 8
 const HEAD_BYTES = 6
 /** Header flag: the request is read-only, so it can safely be rerun or skipped. */
 const IS_READ = 128
 /** Header flag: another primary stopped responding while it may have been running this request. */
 const IS_FAILOVER = 64
 /** Header flag: the first in a group of retries that one client sends to this node (client-order.ts). */
-const IS_FIRST_RETRY = 32
+export const IS_FIRST_RETRY = 32
 /**
  * Header flag: the coordinator recognizes the receiver as the slot's elected primary, which counts as a ReadIndex
  * confirmation (read-rounds.ts).
@@ -66,8 +68,18 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
   )
 }
 
-export function tracksReads(clientFlags: number): boolean {
-  return (clientFlags & TRACKS_READS) !== 0
+/** Gives the session of a frame the state of the client that has sent this request. */
+export function applyHead(session: Session, head: number, clientFlags: number): void {
+  session.database = databaseOf(head)
+  session.hasFailedOver = (head & IS_FAILOVER) !== 0
+  session.isFill = (head & IS_FILL) !== 0
+  session.clientNumber = clientOf(clientFlags)
+  session.writer.protocol = (clientFlags & PROTOCOL_3) !== 0 ? 3 : 2
+  session.isNoTouch = (clientFlags & NO_TOUCH) !== 0
+  session.isHttp = (clientFlags & IS_HTTP) !== 0
+  session.isTrackedRemotely = (clientFlags & TRACKS_READS) !== 0
+  session.writeLevel = writeLevelOf(clientFlags)
+  session.readLevel = LEVELS[(clientFlags >>> READ_LEVEL_SHIFT) & 3] ?? 'one'
 }
 
 export function withQuorumRead(clientFlags: number): number {
@@ -92,6 +104,11 @@ export function withoutClient(clientFlags: number): number {
 /** Returns the client number, or 0 for an internal request. */
 export function clientOf(clientFlags: number): number {
   return clientFlags >>> CLIENT_SHIFT
+}
+
+/** The number under which the requests of this session are forwarded. */
+export function clientNumberOf({ id }: Pick<ClientFlags, 'id'>): number {
+  return id % CLIENTS
 }
 
 /** Returns the last id that was given out with this client number. Earlier ones are multiples of CLIENTS lower. */
@@ -123,9 +140,9 @@ export function headOf(
   )
 }
 
-export function writeHead(head: number, clientFlags: number, heads: ByteWriter): void {
-  heads.u16(head)
-  heads.u32(clientFlags)
+export function writeHead(head: number, clientFlags: number, body: ByteWriter): void {
+  body.u16(head)
+  body.u32(clientFlags)
 }
 
 /** Returns the header of request `i` in a frame. */
@@ -145,64 +162,43 @@ export function isRead(head: number): boolean {
   return (head & IS_READ) !== 0
 }
 
-export function hasFailedOver(head: number): boolean {
-  return (head & IS_FAILOVER) !== 0
-}
-
-export function isFirstRetry(head: number): boolean {
-  return (head & IS_FIRST_RETRY) !== 0
-}
-
-export function protocolOf(clientFlags: number): 2 | 3 {
-  return (clientFlags & PROTOCOL_3) !== 0 ? 3 : 2
-}
-
-export function isNoTouch(clientFlags: number): boolean {
-  return (clientFlags & NO_TOUCH) !== 0
-}
-
-export function isHttp(clientFlags: number): boolean {
-  return (clientFlags & IS_HTTP) !== 0
-}
-
 export function writeLevelOf(clientFlags: number): Level {
   return LEVELS[(clientFlags >>> WRITE_LEVEL_SHIFT) & 3] ?? 'quorum'
 }
 
-export function readLevelOf(clientFlags: number): Level {
-  return LEVELS[(clientFlags >>> READ_LEVEL_SHIFT) & 3] ?? 'one'
+/** Leaves room for the prefix in an empty `body`. Append the raw requests and then their heads, and call `writePrefix`. */
+export function beginRequests(body: ByteWriter): void {
+  body.reserve(REQUESTS_OFFSET)
+  body.length = REQUESTS_OFFSET
 }
 
-export function writeRequests(
-  count: number,
-  frame: number,
-  heads: ByteWriter,
-  raws: ByteWriter,
-  body: ByteWriter,
-): void {
-  body.reserve(PREFIX_BYTES + heads.length + raws.length)
-  body.u32(count)
-  body.u32(frame)
-  body.raw(heads.bytes, 0, heads.length)
-  body.raw(raws.bytes, 0, raws.length)
+export function writePrefix(count: number, frame: number, { view }: ByteWriter): void {
+  view.setUint32(0, count, true)
+  view.setUint32(4, frame, true)
 }
 
 /** Builds a frame body containing a single request. */
 export function requestBody(head: number, clientFlags: number, raw: Buffer): Buffer {
-  const body = Buffer.allocUnsafe(PREFIX_BYTES + HEAD_BYTES + raw.length)
+  const headOffset = REQUESTS_OFFSET + raw.length
+  const body = Buffer.allocUnsafe(headOffset + HEAD_BYTES)
   body.writeUInt32LE(1, 0)
   body.writeUInt32LE(0, 4)
-  body.writeUInt16LE(head & 0xffff, PREFIX_BYTES)
-  body.writeUInt32LE(clientFlags, PREFIX_BYTES + 2)
-  raw.copy(body, PREFIX_BYTES + HEAD_BYTES)
+  raw.copy(body, REQUESTS_OFFSET)
+  body.writeUInt16LE(head & 0xffff, headOffset)
+  body.writeUInt32LE(clientFlags, headOffset + 2)
   return body
 }
 
-/** Returns the offset of the raw requests, or -1 if the body is malformed. */
-export function rawRequestsOffset(body: Buffer, start = 0, end = body.length): number {
-  if (end - start < PREFIX_BYTES) return -1
-  const at = start + PREFIX_BYTES + countOf(body, start) * HEAD_BYTES
-  return at <= end ? at : -1
+/** Returns the offset at which the raw requests end and the heads begin, or -1 if the body is malformed. */
+export function headsOffset(body: Buffer, start = 0, end = body.length): number {
+  if (end - start < REQUESTS_OFFSET) return -1
+  const at = end - countOf(body, start) * HEAD_BYTES
+  return at >= start + REQUESTS_OFFSET ? at : -1
+}
+
+/** Returns the raw requests of a well-formed frame, without copying them. */
+export function rawRequestsOf(body: Buffer): Buffer {
+  return body.subarray(REQUESTS_OFFSET, headsOffset(body))
 }
 
 export function countOf(body: Buffer, start: number): number {
@@ -211,14 +207,6 @@ export function countOf(body: Buffer, start: number): number {
 
 export function frameNumberOf(body: Buffer, start = 0): number {
   return u32At(body, start + 4)
-}
-
-/** Copies the request headers of a well-formed frame, reusing `scratch` if they fit. */
-export function copyHeads(body: Buffer, start: number, scratch: Buffer): Buffer {
-  const length = countOf(body, start) * HEAD_BYTES
-  const heads = length <= scratch.length ? scratch : Buffer.allocUnsafe(2 * length)
-  copyBytes(body, start + PREFIX_BYTES, start + PREFIX_BYTES + length, heads, 0)
-  return heads
 }
 
 /** `deferred`: indexes of the replies to leave out, ascending. They are fetched later. */

@@ -66,6 +66,8 @@ export interface ForwardItem {
   isFill: boolean
   database: number
   clientFlags: number
+  /** The head for the current attempt (forward-codec.ts). */
+  head: number
   tries: Tries
   /**
    * The client's session and this request's number in it. Null if it is unknown whether the client has sent more
@@ -78,7 +80,7 @@ export interface ForwardItem {
   /** The position in its frame's `items`. */
   index: number
   isDone: boolean
-  /** The raw request is bytes [start, end) of its frame's `raws`. */
+  /** The raw request is bytes [start, end) of its frame's `body`. */
   start: number
   end: number
   /** The trace context and this attempt's span. Set only for sampled requests. */
@@ -98,6 +100,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     isFill: false,
     database: 0,
     clientFlags: 0,
+    head: 0,
     tries: NO_TRIES,
     origin: null,
     request: 0,
@@ -161,8 +164,8 @@ export class Frame {
   readonly marks: LogMark[] = []
   markCount = 0
   readonly items: ForwardItem[] = []
-  readonly heads = new ByteWriter()
-  readonly raws = new ByteWriter()
+  /** The encoded frame (forward-codec.ts). It gets its heads when it is closed, and its prefix when it is sent. */
+  readonly body = new ByteWriter()
 
   nextMark(): LogMark {
     if (this.markCount === this.marks.length) this.marks.push(newMark())
@@ -171,9 +174,8 @@ export class Frame {
 
   clear(): void {
     this.hasReply = this.isInDoubt = false
-    this.resendCount = this.permitWindowMs = 0
+    this.resendCount = 0
     empty(this.items)
-    this.heads.release()
-    this.raws.release()
+    this.body.release()
   }
 }

@@ -37,6 +37,7 @@ import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { ReadRounds } from '../../replication/reads/read-rounds.ts'
 import type { ReplicaView } from '../../replication/reads/replica-view.ts'
 import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
+import type { LogWriter } from '../../replication/writes/log-writer.ts'
 import type { LoggedReceipts } from '../../replication/writes/logged-receipts.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
@@ -44,10 +45,10 @@ import { Fencing, type IssuedPermit } from './fencing.ts'
 import {
   EARLY_BYTES,
   frameNumberOf,
+  headsOffset,
   idOfClient,
   lastAcceptedOf,
   parseEarlyPrefix,
-  rawRequestsOffset,
   writeOutOfOrder,
 } from './forward-codec.ts'
 import type { ForwardItem, ForwardTracer } from './forward-frame.ts'
@@ -64,7 +65,7 @@ import { type ForwardOutcome, fetchDepthFor } from './reply-fetcher.ts'
 import { Resolver } from './resolver.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
 import { parseRequest, tryParseRequest } from './sub-request-sender.ts'
-import { unwrapRequest } from './user-wrapper.ts'
+import { isWrapped, unwrapRequest } from './user-wrapper.ts'
 import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 
 export interface ProtocolDeps {
@@ -81,6 +82,7 @@ export interface ProtocolDeps {
   readonly dispatch: Dispatch
   readonly replicaView: ReplicaView
   readonly readRounds: ReadRounds
+  readonly logWriter: LogWriter
   readonly receipts: LoggedReceipts
   readonly grantedLeases: GrantedLeases
   readonly heldLeases: HeldLeases
@@ -156,7 +158,7 @@ export class ForwardProtocol {
 
   constructor(deps: ProtocolDeps, listeners: RequestListeners) {
     const { clock, executor, grantedLeases, handlers, pool, readRounds } = deps
-    const { receipts, roles, selfId, space, wake } = deps
+    const { logWriter, receipts, roles, selfId, space, wake } = deps
     this.#deps = deps
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
@@ -180,7 +182,9 @@ export class ForwardProtocol {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
       grantedLeases,
       userOf: (peerId) => this.userOf(peerId),
-      onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
+      onRequest: (session, args) =>
+        this.#dispatch(session, isWrapped(args) ? this.#unwrap(session, args) : args),
+      sharedIndexWith: (peerId) => logWriter.sharedIndexWith(peerId),
       followsParkedFrame: listeners.followsParkedFrame,
       shouldScan: () => space.lookAhead.shouldScan(),
       onLookAhead: (scan) => space.lookAhead.expect(scan),
@@ -198,10 +202,7 @@ export class ForwardProtocol {
       clock,
       soon: (run) => deps.soon(run),
       distanceMs: (peerId) => pool.distanceMs(peerId),
-      queuedBytesTo: ({ generation, id }) => {
-        const link = pool.linkHealth(id)
-        return link?.peer.generation === generation ? link.queuedBytes : undefined
-      },
+      isLinked: ({ generation, id }) => pool.upLink(id)?.peer.generation === generation,
       run: (peerId, body, flow, permit, done) => this.#serve(peerId, body, done, permit, flow),
       releaseBuffer: (buffer) => this.host.slabs.release(buffer),
     })
@@ -217,10 +218,8 @@ export class ForwardProtocol {
       fencing,
       resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,
-      votesFor: (peerId, slot) =>
-        roles.isSinglePrimary && roles.ownsAll
-          ? replicaView.followsInAllSlots(peerId)
-          : roles.owns(slot) && replicaView.primaryOf(slot) === peerId,
+      votesFor: (peerId, slot) => roles.owns(slot) && replicaView.primaryOf(slot) === peerId,
+      votesForAllSlots: (peerId) => roles.ownsAll && replicaView.followsInAllSlots(peerId),
       request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback, permit)
@@ -265,22 +264,11 @@ export class ForwardProtocol {
   }
 
   /**
-   * During a long-running script, forwarded frames are queued and only get here once the script exceeds the busy
-   * threshold.
-   */
-  #onRequest(session: Session, args: Args): void {
-    const { long } = this.#deps.node.scripting
-    if (long === null) this.#dispatch(session, args)
-    else session.writer.error(this.#listeners.refusalOf(args, long.busyError))
-  }
-
-  /**
    * Unwraps a request and switches the session to the user named in the wrapper. A malformed wrapper is returned
    * unchanged and fails as an unknown command.
    */
   #unwrap(session: Session, args: Args): Args {
-    const raw = unwrapRequest(args)
-    const inner = raw && tryParseRequest(raw)
+    const inner = tryParseRequest(unwrapRequest(args))
     const user = inner && this.#deps.node.users.forwardedUser(args.text(1), args.text(2))
     if (user === undefined) return args
     session.user = restrictUser(user, session.user)
@@ -296,15 +284,18 @@ export class ForwardProtocol {
     )
       return
     this.host.onTurnStart()
-    if (session.isForwarded) this.#onRequest(session, args)
-    else this.#dispatch(session, args)
+    this.#dispatch(session, args)
     this.host.onTurnEnd(session)
     this.#listeners.onTurnEnd(session)
   }
 
   /** Internal commands are kept out of the command table so that clients cannot call them. */
   #dispatch(session: Session, args: Args): void {
-    const { dispatch } = this.#deps
+    const { dispatch, node } = this.#deps
+    const { long } = node.scripting
+    // During a long-running script, forwarded frames are queued and only get here once it exceeds the busy threshold.
+    if (long !== null && session.isForwarded)
+      return session.writer.error(this.#listeners.refusalOf(args, long.busyError))
     const { length } = session.writer
     try {
       if (!this.#listeners.tryHandle(session, args)) dispatch.onRequest(session, args)
@@ -318,9 +309,10 @@ export class ForwardProtocol {
       const { bytes, correlation, end, fields, start } = arrival
       const previousFrame = fields[0]
       const { generation, id } = from.peer
-      if (rawRequestsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
+      if (headsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
       const number = frameNumberOf(bytes, start)
-      if (this.#order.tryAccept(id, generation, previousFrame, number)) return this.#onForward(from, arrival)
+      if (this.#order.tryAccept(id, generation, previousFrame, number))
+        return this.#onForward(from, arrival, number)
       this.#outOfOrder.clear()
       writeOutOfOrder(this.#order.lastOf(id, generation), this.#outOfOrder)
       from.reply(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
@@ -361,9 +353,9 @@ export class ForwardProtocol {
     dropFirst(this.#toSend, count)
   }
 
-  #onForward(from: PeerChannel, arrival: FrameOf<'forward'>): void {
+  #onForward(from: PeerChannel, arrival: FrameOf<'forward'>, number: number): void {
     const frame = this.#frames.take()
-    if (frame.run(from, arrival)) this.#toSend.push(frame)
+    if (frame.run(from, arrival, number)) this.#toSend.push(frame)
   }
 
   #request(
@@ -471,9 +463,8 @@ function asPeerCallback(callback: (outcome: ForwardOutcome) => void): Callback {
 /** Converts a raw EVALSHA to the equivalent EVAL. Returns undefined for other commands, or if the script is not cached. */
 function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
   const args = parseRequest(request)
-  const inner = unwrapRequest(args)
-  if (inner !== undefined) {
-    const raw = withScript(cache, inner)
+  if (isWrapped(args)) {
+    const raw = withScript(cache, unwrapRequest(args))
     return raw && Args.fromList([args.copy(0), args.copy(1), args.copy(2), raw]).bytes
   }
   const script = args.is(0, 'EVALSHA') || args.is(0, 'EVALSHA_RO') ? cache.find(args, 1) : undefined

@@ -10,6 +10,7 @@
 
 import {
   Args,
+  copyBytes,
   defaultParserLimits,
   ObjectPool,
   READY,
@@ -29,25 +30,17 @@ import { type FrameOrigin, type ReceiptWriter, UNKNOWN_FRAME } from '../../repli
 import { Barrier, type BarrierOwner, isWriteWait } from '../../replication/writes/reply-barrier.ts'
 import type { RefusedClients } from './client-order.ts'
 import {
+  applyHead,
   clientFlagsAt,
   clientOf,
-  copyHeads,
   countOf,
-  databaseOf,
   HAS_VOTE,
-  hasFailedOver,
   headAt,
-  IS_FILL,
-  isFirstRetry,
-  isHttp,
-  isNoTouch,
+  headsOffset,
+  IS_FIRST_RETRY,
   isRead,
-  protocolOf,
-  rawRequestsOffset,
-  readLevelOf,
-  tracksReads,
+  REQUESTS_OFFSET,
   writeEarlyPrefix,
-  writeLevelOf,
   writeReplies,
 } from './forward-codec.ts'
 import {
@@ -71,6 +64,8 @@ export interface ForwardedHost {
   /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
+  /** The index of the entry whose application by this peer commits all writes so far, or 0 if its copy is not enough. */
+  sharedIndexWith(peerId: string): number
   /** Whether an earlier frame with requests of the same client is parked. */
   followsParkedFrame(session: Session): boolean
   /** Whether to pass upcoming requests to `onLookAhead`, which prefetches their keys. This is only an optimization hint. */
@@ -158,6 +153,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   refused: RefusedClients | null = null
   /** The deadline and fencing token under which this frame's writes may start. */
   permit = LOCAL_PERMIT
+  /** The current request's permit. Undefined for reads, which may run at any time. */
+  writePermit: WritePermit | undefined = undefined
   /**
    * Whether the replies carry the index of the last entry that the coordinator must have (rule 1 of
    * granted-leases.ts).
@@ -184,6 +181,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isHeld = false
   /** Other components may hold a reference to this frame or its session, so it must not be reused. */
   #hasEscaped = false
+  /** Some reply must wait for its barrier, even if the coordinator's copy would commit it. */
+  #forbidsEarlyReplies = false
   #sharedIndex = 0
   #writeCount = 0
   #isSentEarly = false
@@ -215,10 +214,12 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#user = this.#host.userOf(remoteAddress)
     this.session.isFromEdgeKey = this.#user !== TRUSTED
     this.#count = countOf(body, start)
-    this.#heads = copyHeads(body, start, this.#heads)
+    const headsAt = headsOffset(body, start, end)
+    if (end - headsAt > this.#heads.length) this.#heads = Buffer.allocUnsafe(2 * (end - headsAt))
+    copyBytes(body, headsAt, end, this.#heads, 0)
     this.#flow = flow
     this.#reader = readers.take()
-    this.#reader.parser.feed(body, rawRequestsOffset(body, start, end), end)
+    this.#reader.parser.feed(body, start + REQUESTS_OFFSET, headsAt)
     return this
   }
 
@@ -231,7 +232,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #reset(): void {
     if (!this.isReusable) assertionFailed('A frame must complete before the next one replaces it.')
     if (this.#isHeld) this.#barrier.reset()
-    this.#isFinished = this.#isHeld = this.#isSentEarly = false
+    this.#isFinished = this.#isHeld = this.#isSentEarly = this.#forbidsEarlyReplies = false
     this.#sharedIndex = this.#writeCount = 0
     empty(this.#ends)
     empty(this.#held)
@@ -257,11 +258,6 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress
   }
 
-  /** The current request's permit. Undefined for reads, which may run at any time. */
-  get writePermit(): WritePermit | undefined {
-    return isRead(headAt(this.#heads, this.#ends.length)) ? undefined : this.permit
-  }
-
   /** Whether all requests have run. Their writes may still be uncommitted. */
   get hasRun(): boolean {
     return this.#isFinished || this.#ends.length === this.#count
@@ -269,12 +265,18 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   /**
    * The entry whose application on the coordinator commits all writes, or 0 if the coordinator's copy is not
-   * sufficient.
+   * sufficient. It says nothing about writes of earlier terms, so a frame that was parked between two writes must not use it.
    */
   get sharedIndex(): number {
-    const isComplete =
-      this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayDeferReplies()
-    return isComplete ? this.#sharedIndex : 0
+    if (this.#sharedIndex === 0 || this.#isFinished) return 0
+    return this.#deferred.length === 0 && !this.#mayDeferReplies() ? this.#sharedIndex : 0
+  }
+
+  /** Returns true if the replies can be early, in which case no owner has to hurry with its ack. */
+  tryPrepareEarlyReply(): boolean {
+    if (this.sharedIndex === 0) return false
+    this.#barrier.isAwaited = false
+    return true
   }
 
   /**
@@ -307,6 +309,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isWaiting) return this.#copyRemaining()
     if (this.#ends.length < this.#count) return this.#end(undefined)
     this.#releaseReader()
+    if (this.#isHeld && !this.#forbidsEarlyReplies)
+      this.#sharedIndex = this.#host.sharedIndexWith(this.remoteAddress)
     this.#awaitLeaseHolders()
     if (this.#isHeld) this.#barrier.seal()
     else this.#sendReplies()
@@ -323,9 +327,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (grantedLeases.count === 0 || grantedLeases.isVisible(grantedLeases.lastIndex, exceptId)) return
     this.#isHeld = true
     grantedLeases.join(this.#barrier, grantedLeases.lastIndex, exceptId)
-    if (!grantedLeases.hasOtherHolders(exceptId)) return
-    this.#sharedIndex = 0
-    this.#barrier.isAwaited = true
+    if (grantedLeases.hasOtherHolders(exceptId)) this.#sharedIndex = 0
   }
 
   block(): void {
@@ -366,18 +368,16 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * Called by the router for each reply that depends on other owners (`waitOf`). If `index` is nonzero, the reply is
-   * valid as soon as the coordinator has applied the log up to it.
+   * Called by the router for each reply that depends on other owners (`waitOf`). With `mayReplyEarly`, the reply is
+   * valid as soon as the log is committed up to its current end.
    */
-  barrierFor(wait: number, index = 0): Barrier {
+  barrierFor(wait: number, mayReplyEarly: boolean): Barrier {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
     this.#held.push(this.#ends.length)
     this.#waits.push(wait)
     if (isWriteWait(wait)) this.#writeCount++
-    const isShared = index > 0 && (!this.#isHeld || this.#sharedIndex > 0)
-    this.#sharedIndex = isShared ? Math.max(this.#sharedIndex, index) : 0
+    if (!mayReplyEarly) this.#forbidsEarlyReplies = true
     this.#isHeld = true
-    this.#barrier.isAwaited = !isShared
     return this.#barrier.at(wait)
   }
 
@@ -447,22 +447,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const flow = this.#flow
     const mayDefer = flow !== null && (flow.isBehind || start > flow.replyBytes)
     if (mayDefer && flow.tryDefer(i, this.#heads, this.#ends, args)) return this.#defer(start)
-    const clientFlags = clientFlagsAt(this.#heads, i)
     const head = headAt(this.#heads, i)
-    session.database = databaseOf(head)
-    session.clientNumber = clientOf(clientFlags)
+    applyHead(session, head, clientFlagsAt(this.#heads, i))
     if (session.user !== this.#user) session.user = this.#user
     session.isSignalling = false
-    session.hasFailedOver = hasFailedOver(head)
-    session.isFill = (head & IS_FILL) !== 0
-    session.writer.protocol = protocolOf(clientFlags)
-    session.isNoTouch = isNoTouch(clientFlags)
-    session.isHttp = isHttp(clientFlags)
-    session.isTrackedRemotely = tracksReads(clientFlags)
-    session.writeLevel = writeLevelOf(clientFlags)
-    session.readLevel = readLevelOf(clientFlags)
+    this.writePermit = isRead(head) ? undefined : this.permit
     // A retry must not end the refusals while later requests of its client are parked, or those would run before it.
-    const endsRefusals = isFirstRetry(head) && !this.#host.followsParkedFrame(session)
+    const endsRefusals = (head & IS_FIRST_RETRY) !== 0 && !this.#host.followsParkedFrame(session)
     if (!this.#rejectIfStale(this.#isPermitValid, endsRefusals)) this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer

@@ -21,7 +21,6 @@ import type { Session, SessionConnection } from '../../../redis/session/session.
 import { assertionFailed } from '../../../runtime/assertion.ts'
 import { PERMIT_WINDOW_MS } from '../../../runtime/scheduling/timings.ts'
 import { errorOf } from '../../../runtime/tracing/spans.ts'
-import { ByteWriter } from '../../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import { slowestBytesPerMs } from '../../../transport/frame.ts'
 import { Correlations, isAfter } from '../../../transport/pending-requests.ts'
@@ -30,7 +29,8 @@ import { ClientOrder } from './client-order.ts'
 import { ALL_SLOTS, type Fencing, type IssuedPermit } from './fencing.ts'
 import { FlowControl } from './flow-control.ts'
 import {
-  clientFlagsOf,
+  beginRequests,
+  clientNumberOf,
   clientOf,
   HAS_VOTE,
   headOf,
@@ -38,7 +38,7 @@ import {
   isDeferred,
   replyEndsOf,
   writeHead,
-  writeRequests,
+  writePrefix,
 } from './forward-codec.ts'
 import {
   clearItem,
@@ -86,6 +86,8 @@ export interface ForwardPorts
    * node's ReadIndex confirmation.
    */
   votesFor(peerId: string, slot: number): boolean
+  /** Whether `votesFor` holds for every slot. */
+  votesForAllSlots(peerId: string): boolean
   /**
    * Sends a frame of requests. `body` is copied before this returns. `callback` is called exactly once, never
    * synchronously. `previous` is the number of the frame that the peer must accept before this one, or 0.
@@ -206,7 +208,6 @@ export class Forwards {
   })
   /** Pooled for reentrancy: a reply may resume its client, whose next request may synchronously complete another frame. */
   readonly #ends = new ObjectPool<number[]>(1, () => [])
-  readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
   readonly #pendingCounts = new Uint32Array(CLIENT_COUNTERS)
   readonly #pendingWriteCounts = new Uint32Array(CLIENT_COUNTERS)
@@ -280,7 +281,7 @@ export class Forwards {
 
   #hasFewPending(session: Session | undefined): boolean {
     if (session === undefined) return false
-    return this.#pendingCounts[clientOf(clientFlagsOf(session)) % CLIENT_COUNTERS]! < DEEP_PIPELINE_COUNT
+    return this.#pendingCounts[clientNumberOf(session) % CLIENT_COUNTERS]! < DEEP_PIPELINE_COUNT
   }
 
   /** Whether the client may have forwarded requests awaiting a reply. False positives are possible. */
@@ -328,11 +329,17 @@ export class Forwards {
     else this.#openFrames.splice(this.#openFrames.indexOf(frame), 1)
     if (frame.hasReply || frame.pendingCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
-    frame.pendingCount = frame.items.length
+    const { body, items, peerId } = frame
+    frame.pendingCount = items.length
+    const hasAllVotes = this.#ports.votesForAllSlots(peerId)
+    for (const { clientFlags, head, slot } of items) {
+      const hasVote = hasAllVotes || this.#ports.votesFor(peerId, slot)
+      writeHead(hasVote ? head | HAS_VOTE : head, clientFlags, body)
+    }
   }
 
   #send(frame: Frame): void {
-    const { peerId } = frame
+    const { body, peerId } = frame
     const number = this.#numbers.next()
     frame.number = number
     // Sending now would overtake the in-doubt frames.
@@ -342,9 +349,7 @@ export class Forwards {
     frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
     this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
-    const body = this.#body
-    body.clear()
-    writeRequests(frame.items.length, number, frame.heads, frame.raws, body)
+    writePrefix(frame.items.length, number, body)
     this.#ports.tracer?.beforeSend(frame)
     const attempt = this.#attempts.take()
     attempt.frame = frame
@@ -500,38 +505,46 @@ export class Forwards {
 
   #add(peerId: string, item: ForwardItem, bytes: Uint8Array, start: number, end: number): void {
     let frame = this.#openFrameFor(peerId)
-    if (frame !== undefined && frame.raws.length + end - start > this.limits.frameBytes) {
+    if (frame !== undefined && frame.body.length + end - start > this.limits.frameBytes) {
       this.#flushFrame(frame)
       frame = undefined
     }
     if (frame === undefined) {
       frame = this.#framePool.take()
       frame.peerId = peerId
+      frame.permitWindowMs = PERMIT_WINDOW_MS
+      beginRequests(frame.body)
       this.#openFrames.push(frame)
       this.#ports.wake()
     }
-    item.start = frame.raws.length
-    frame.raws.raw(bytes, start, end)
-    item.end = frame.raws.length
-    frame.permitWindowMs = Math.max(frame.permitWindowMs, permitWindowOf(item))
-    const isFirstRetry = item.tries.order !== undefined && this.order.isFirstRetryTo(peerId)
-    const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
-    const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
-    const fill = item.isFill && item.tries === NO_TRIES ? IS_FILL : 0
-    writeHead(head | vote | fill, item.clientFlags, frame.heads)
+    item.start = frame.body.length
+    frame.body.raw(bytes, start, end)
+    item.end = frame.body.length
+    if (item.tries !== NO_TRIES) this.#prepareRetry(frame, item)
+    else item.head = headOf(item.database, item.isWrite, false) | (item.isFill ? IS_FILL : 0)
     item.order = ++this.#lastOrder
     item.index = frame.items.push(item) - 1
     this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
-    this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
-    if (item.isWrite) this.#countWrite(item, 1)
-    this.flow.add(peerId, clientOf(item.clientFlags), end - start)
+    const client = clientOf(item.clientFlags)
+    this.#countPending(client, item, 1)
+    this.flow.add(peerId, client, end - start)
   }
 
-  #countWrite({ clientFlags, isOneKey, slot }: ForwardItem, change: number): void {
+  /** Sets the head of a request that has been sent before, and widens its frame's permit if it was fenced. */
+  #prepareRetry(frame: Frame, item: ForwardItem): void {
+    const { database, isWrite, tries } = item
+    const isFirstRetry = tries.order !== undefined && this.order.isFirstRetryTo(frame.peerId)
+    item.head = headOf(database, isWrite, isFailover(tries, frame.peerId), isFirstRetry)
+    frame.permitWindowMs = Math.max(frame.permitWindowMs, permitWindowOf(item))
+  }
+
+  #countPending(client: number, { isOneKey, isWrite, slot }: ForwardItem, change: number): void {
+    this.#pendingCounts[client % CLIENT_COUNTERS]! += change
+    if (!isWrite) return
     this.#writeCounts[isOneKey ? slot : SLOT_COUNT]! += change
-    this.#pendingWriteCounts[clientOf(clientFlags) % CLIENT_COUNTERS]! += change
+    this.#pendingWriteCounts[client % CLIENT_COUNTERS]! += change
   }
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
@@ -588,9 +601,9 @@ export class Forwards {
     item.isDone = true
     item.trace?.span?.end('no_reply')
     const bytes = item.end - item.start
-    this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
-    if (item.isWrite) this.#countWrite(item, -1)
-    this.flow.remove(clientOf(item.clientFlags), bytes)
+    const client = clientOf(item.clientFlags)
+    this.#countPending(client, item, -1)
+    this.flow.remove(client, bytes)
     if (--frame.pendingCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
     this.order.scheduleCheck()
     this.#remove(bytes)
@@ -632,7 +645,7 @@ export class Forwards {
   /** If the primary replied NOSCRIPT and this node has the script, resends the request with the source and returns true. */
   #tryResendWithScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
     if (!reply.equals(NO_SCRIPT_REPLY)) return false
-    const raw = this.#ports.withScript(frame.raws.bytes.subarray(item.start, item.end))
+    const raw = this.#ports.withScript(frame.body.bytes.subarray(item.start, item.end))
     if (raw !== undefined) this.#add(frame.peerId, newItem({ ...item, isDone: false }), raw, 0, raw.length)
     return raw !== undefined
   }
@@ -688,12 +701,12 @@ export class Forwards {
     const fencedCount = (item.tries.fencedCount ?? 0) + 1
     if (fencedCount > FENCED_TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.fenced++
-    const request = frame.raws.bytes.subarray(item.start, item.end)
+    const request = frame.body.bytes.subarray(item.start, item.end)
     this.#sendLater(item, { ...item.tries, fencedCount }, frame.peerId, request, 0)
   }
 
   #retryItem(frame: Frame, item: ForwardItem): void {
-    this.retry(item, frame.peerId, frame.raws.bytes.subarray(item.start, item.end))
+    this.retry(item, frame.peerId, frame.body.bytes.subarray(item.start, item.end))
   }
 
   /**

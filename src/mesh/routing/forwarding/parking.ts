@@ -65,6 +65,8 @@ export class Parking {
     bytesMax: 256 * 2 ** 20,
   }
   readonly counters = { refused: 0 }
+  /** The number of parked requests. */
+  count = 0
   /** Schedules `releasePostponed` for the end of the event loop iteration. */
   readonly #onPostponed: () => void
   #hasPostponed = false
@@ -99,10 +101,6 @@ export class Parking {
     this.#onExpired = onExpired
   }
 
-  get count(): number {
-    return this.#bySession.size
-  }
-
   get bytes(): number {
     return this.#bytes
   }
@@ -133,7 +131,7 @@ export class Parking {
     const { bytesMax, countMax, startMs, waitMs } = this.limits
     const bytes = args.requestEnd - args.requestStart
     const exceedsByteLimit = this.#bytes > 0 && this.#bytes + bytes > bytesMax
-    if (exceedsByteLimit || this.#bySession.size >= countMax) {
+    if (exceedsByteLimit || this.count >= countMax) {
       this.counters.refused++
       return false
     }
@@ -147,6 +145,7 @@ export class Parking {
       untilMs,
       isBehindFrame,
     })
+    this.count = this.#bySession.size
     if (slot === POSTPONED && this.#queue.has(session)) this.#postponedInPlaceCount++
     this.#queue.add(session)
     this.#frames.add(session)
@@ -158,7 +157,7 @@ export class Parking {
 
   /** If the current request would overtake a parked frame, returns the slot on which it must be parked too. */
   slotOfEarlierFrame(session: Session): number | undefined {
-    if (!session.isForwarded || this.count === 0) return undefined
+    if (!session.isForwarded) return undefined
     const predecessor = this.#frames.predecessorOf(session)
     const slot = predecessor && this.#bySession.get(predecessor)?.slot
     return slot !== undefined && slot >= 0 ? slot : undefined
@@ -228,7 +227,7 @@ export class Parking {
   }
 
   has(session: Session): boolean {
-    return this.#bySession.has(session)
+    return this.count > 0 && this.#bySession.has(session)
   }
 
   forget(session: Session): void {
@@ -245,6 +244,7 @@ export class Parking {
   #removeRequest(session: Session): void {
     this.#bytes -= this.#bySession.get(session)?.bytes ?? 0
     this.#bySession.delete(session)
+    this.count = this.#bySession.size
     if (this.count === 0 && this.#bytes !== 0)
       assertionFailed('The parked byte count must match the parked requests.')
   }

@@ -31,7 +31,15 @@ import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { PeerIdentity } from '../../../transport/link-ports.ts'
 import { isAfter } from '../../../transport/pending-requests.ts'
-import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } from './forward-codec.ts'
+import {
+  beginRequests,
+  clientFlagsAt,
+  clientOf,
+  headAt,
+  isRead,
+  writeHead,
+  writePrefix,
+} from './forward-codec.ts'
 import type { ReplyFlowControl } from './forwarded-requests.ts'
 import { FETCH_DEPTH_MAX, fetchDepthFor } from './reply-fetcher.ts'
 import { NO_PERMIT, type WritePermit } from './write-permit.ts'
@@ -39,14 +47,22 @@ import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 /** Identifies one generation (process lifetime) of a peer. */
 type Coordinator = Pick<PeerIdentity, 'id' | 'generation'>
 
+/** The link on which a frame has arrived, and on which its replies leave. */
+interface ReplyLink {
+  readonly peer: Coordinator
+  readonly queuedBytes: number
+}
+
+const NO_LINK: ReplyLink = { peer: { id: '', generation: 0 }, queuedBytes: 0 }
+
 export interface BacklogPorts {
   readonly clock: Clock
   /** Calls `run` after the current event loop iteration. */
   soon(run: () => void): void
   /** The round trip to a distant peer, or 0 for a nearby one. */
   distanceMs(peerId: string): number
-  /** Returns the size of the send queue, or undefined if there is no link to this process. */
-  queuedBytesTo(coordinator: Coordinator): number | undefined
+  /** Whether there is a link to this process. */
+  isLinked(coordinator: Coordinator): boolean
   /** Runs a remote client's requests as a separate frame. `done` may be called synchronously. */
   run(peerId: string, body: Buffer, flow: ReplyFlowControl, permit: WritePermit, done: () => void): void
   /** Returns a buffer to its pool. */
@@ -87,8 +103,6 @@ const FETCH_WAIT_MS = 10_000
 /** The heap objects of one deferred request. */
 const REQUEST_OVERHEAD_BYTES = 256
 
-const heads = new ByteWriter()
-const raws = new ByteWriter()
 const body = new ByteWriter()
 
 export class ReplyBacklog {
@@ -125,11 +139,6 @@ export class ReplyBacklog {
     return this.count * REQUEST_OVERHEAD_BYTES + this.#requestBytes + this.heldBytes + this.runningBytes
   }
 
-  /** Returns the flow control for one frame from this peer. */
-  flowOf(coordinator: Coordinator, frame: number, reusable = new FrameFlowControl(this)): FrameFlowControl {
-    return reusable.begin(coordinator, frame)
-  }
-
   /** Whether a coordinator is still fetching deferred replies. Its clients would get -TIMEOUT if this node exited now. */
   get isBeingFetched(): boolean {
     const oldestMs = this.clock.monotonicMs() - FETCH_WAIT_MS
@@ -142,19 +151,15 @@ export class ReplyBacklog {
     return this.#byPeer.size > 0 && this.#byPeer.has(peerId)
   }
 
-  isFull(coordinator: Coordinator): boolean {
-    return (this.#ports.queuedBytesTo(coordinator) ?? 0) > this.limits.queuedBytes
-  }
-
-  /** Deferring costs a distant client a round trip, so it may exceed `replyBytes` while the frame and the link have space. */
+  /** Deferring costs a distant client a round trip, so it may exceed `replyBytes` while the frame has space. */
   mayExceedShare(coordinator: Coordinator, frameBytes: number): boolean {
-    const hasSpace = frameBytes < this.limits.replyFrameBytes && this.mayKeep(0) && !this.isFull(coordinator)
+    const hasSpace = frameBytes < this.limits.replyFrameBytes && this.mayKeep(0)
     return hasSpace && this.#ports.distanceMs(coordinator.id) > 0
   }
 
   /** Without a link, deferred replies cannot be fetched. */
   isReachable(coordinator: Coordinator): boolean {
-    return this.#ports.queuedBytesTo(coordinator) !== undefined
+    return this.#ports.isLinked(coordinator)
   }
 
   mayKeep(bytes: number): boolean {
@@ -422,12 +427,11 @@ function takeBatch(requests: DeferredRequest[], countMax: number): readonly Defe
 }
 
 function writeBatch(batch: readonly DeferredRequest[]): Buffer {
-  for (const writer of [heads, raws, body]) writer.clear()
-  for (const { head, clientFlags, raw } of batch) {
-    writeHead(head, clientFlags, heads)
-    raws.raw(raw, 0, raw.length)
-  }
-  writeRequests(batch.length, 0, heads, raws, body)
+  body.clear()
+  beginRequests(body)
+  for (const { raw } of batch) body.raw(raw, 0, raw.length)
+  for (const { clientFlags, head } of batch) writeHead(head, clientFlags, body)
+  writePrefix(batch.length, 0, body)
   return body.copy()
 }
 
@@ -533,7 +537,6 @@ interface DeferredReplies {
   readonly clock: Clock
   mayKeep(bytes: number): boolean
   isBehind(peerId: string): boolean
-  isFull(coordinator: Coordinator): boolean
   mayExceedShare(coordinator: Coordinator, frameBytes: number): boolean
   isReachable(coordinator: Coordinator): boolean
   of(peerId: string, client: number): Backlog | undefined
@@ -579,7 +582,7 @@ class TimeSlice {
 export class FrameFlowControl implements ReplyFlowControl {
   replyBytes = 0
   readonly #backlog: DeferredReplies
-  #coordinator: Coordinator = { id: '', generation: 0 }
+  #link = NO_LINK
   #frame = 0
   /** The client whose requests are being checked, and where its replies begin. */
   #client = -1
@@ -598,9 +601,9 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   /** Resets this object for a new frame. The previous frame's reply must have been sent. */
-  begin(coordinator: Coordinator, frame: number): this {
+  begin(link: ReplyLink, frame: number): this {
     this.replyBytes = this.#backlog.limits.replyBytes
-    this.#coordinator = coordinator
+    this.#link = link
     this.#frame = frame
     this.#client = -1
     this.#from = this.#longBytes = 0
@@ -617,11 +620,11 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   get isBehind(): boolean {
-    return this.#timeSlice.countAndCheck() || this.#backlog.isBehind(this.#coordinator.id)
+    return this.#timeSlice.countAndCheck() || this.#backlog.isBehind(this.#link.peer.id)
   }
 
   get isFull(): boolean {
-    return this.#backlog.isFull(this.#coordinator)
+    return this.#link.queuedBytes > this.#backlog.limits.queuedBytes
   }
 
   deferredAt(): undefined {
@@ -629,20 +632,20 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   tryDefer(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
-    if (!this.#backlog.isReachable(this.#coordinator)) return false
+    if (!this.#backlog.isReachable(this.#link.peer)) return false
     const client = clientAt(frameHeads, at)
     const end = at === 0 ? 0 : ends[at - 1]!
     // The reply to a write cannot be discarded, so the only way to limit such replies is not to run the request.
     const isExhausted = this.#timeSlice.isEnded || (this.#isCongested && end > this.#backlog.limits.heldBytes)
-    if (!isExhausted && this.#backlog.of(this.#coordinator.id, client) === undefined) {
+    if (!isExhausted && this.#backlog.of(this.#link.peer.id, client) === undefined) {
       if (client !== this.#client) {
         this.#client = client
         let first = at
         while (first > 0 && clientAt(frameHeads, first - 1) === client) first--
         this.#from = first === 0 ? 0 : ends[first - 1]!
       }
-      if (end - this.#from <= this.replyBytes || this.#backlog.mayExceedShare(this.#coordinator, end))
-        return false
+      if (end - this.#from <= this.replyBytes) return false
+      if (!this.isFull && this.#backlog.mayExceedShare(this.#link.peer, end)) return false
     }
     this.#keep(at, frameHeads, args, 0)
     return true
@@ -651,8 +654,8 @@ export class FrameFlowControl implements ReplyFlowControl {
   tryDeferResumed(at: number, frameHeads: Buffer, args: Args): boolean {
     // Time spent parked did not delay other frames, so start a new time slice.
     this.#timeSlice.begin()
-    if (!this.#backlog.isReachable(this.#coordinator)) return false
-    const backlog = this.#backlog.of(this.#coordinator.id, clientAt(frameHeads, at))
+    if (!this.#backlog.isReachable(this.#link.peer)) return false
+    const backlog = this.#backlog.of(this.#link.peer.id, clientAt(frameHeads, at))
     const first = backlog?.runningFrame ?? backlog?.requests[0]?.frame
     if (first === undefined || isAfter(first, this.#frame)) return false
     this.#keep(at, frameHeads, args, 0)
@@ -665,7 +668,7 @@ export class FrameFlowControl implements ReplyFlowControl {
     // Large replies are limited by `heldBytes` instead, because they wait in the backlog and not in the link's queue.
     const isAboveShare = this.#isCongested && bytes > this.replyBytes && bytes <= backlog.limits.longBytes
     const shouldDrop = isAboveShare ? isRead(head) : isDroppable(backlog, head, bytes)
-    if (!shouldDrop || !backlog.isReachable(this.#coordinator)) return false
+    if (!shouldDrop || !backlog.isReachable(this.#link.peer)) return false
     backlog.counters.takenBack++
     this.#keep(at, frameHeads, args, bytes)
     return true
@@ -680,19 +683,19 @@ export class FrameFlowControl implements ReplyFlowControl {
   tryHoldReply(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {
     const { replyFrameBytes, longBytes } = this.#backlog.limits
     const length = end - start
-    if (length <= longBytes || !this.#backlog.isReachable(this.#coordinator)) return false
+    if (length <= longBytes || !this.#backlog.isReachable(this.#link.peer)) return false
     if (!this.isFull && this.#longBytes + length <= replyFrameBytes) {
       this.#longBytes += length
       return false
     }
     this.#source ??= new SharedBuffer(replies)
     const reply = { frame: this.#frame, index: at, source: this.#source, start, end, length }
-    this.#backlog.keepReply(this.#coordinator.id, clientAt(frameHeads, at), reply)
+    this.#backlog.keepReply(this.#link.peer.id, clientAt(frameHeads, at), reply)
     return true
   }
 
   #keep(index: number, frameHeads: Buffer, args: Args, replyBytes: number): void {
-    this.#backlog.keepRequest(this.#coordinator.id, {
+    this.#backlog.keepRequest(this.#link.peer.id, {
       frame: this.#frame,
       index,
       head: headAt(frameHeads, index),

@@ -10,10 +10,9 @@ import type { ReplyFields } from '../../../transport/verbs.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { RefusedClients } from './client-order.ts'
 import type { EarlyReplies } from './early-replies.ts'
-import { frameNumberOf } from './forward-codec.ts'
 import type { ForwardTracer, FrameTracer } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost } from './forwarded-requests.ts'
-import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
+import { FrameFlowControl, type ReplyBacklog } from './reply-backlog.ts'
 import { WritePermit } from './write-permit.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
@@ -34,7 +33,7 @@ interface ServedFrameDeps {
 export class ServedFrame {
   readonly #deps: ServedFrameDeps
   readonly #forwarded: Forwarded
-  #flow: FrameFlowControl | undefined
+  readonly #flow: FrameFlowControl
   #from: PeerChannel | null = null
   #correlation: Correlation<ReplyFields<'forward'>> = 0
   #traced: FrameTracer | null = null
@@ -48,6 +47,7 @@ export class ServedFrame {
 
   constructor(deps: ServedFrameDeps) {
     this.#deps = deps
+    this.#flow = new FrameFlowControl(deps.backlog)
     this.#forwarded = new Forwarded(deps.host, deps.clock.wallMs(), (replies, length) => {
       if (this.#earlyNumber === 0) this.#reply(replies, length)
       else deps.early.complete(this.#earlyNumber, replies, length)
@@ -62,7 +62,7 @@ export class ServedFrame {
    * Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's writes have been sent to
    * the replicas.
    */
-  run(from: PeerChannel, arrival: FrameOf<'forward'>): boolean {
+  run(from: PeerChannel, arrival: FrameOf<'forward'>, number: number): boolean {
     const { bytes, end, fields, start } = arrival
     const { 1: permitGeneration, 2: permitDeadlineMs } = fields
     const { id } = from.peer
@@ -72,16 +72,15 @@ export class ServedFrame {
     this.#correlation = arrival.correlation
     this.#earlyNumber = 0
     this.#traced = this.#deps.tracer?.onFrame(id, arrival.body) ?? null
-    this.#flow = this.#deps.backlog.flowOf(from.peer, frameNumberOf(bytes, start), this.#flow)
     this.#isInUse = session.maySuspend = true
     session.tracer = this.#traced
     forwarded.origin.coordinatorId = id
     forwarded.origin.generation = from.peer.generation
-    forwarded.origin.frame = frameNumberOf(bytes, start)
+    forwarded.origin.frame = number
     forwarded.permit.set(from.fencing, permitGeneration, permitDeadlineMs)
-    forwarded.begin(id, bytes, start, end, this.#flow).run()
+    forwarded.begin(id, bytes, start, end, this.#flow.begin(from, number)).run()
     session.maySuspend = false
-    if (forwarded.sharedIndex !== 0) return true
+    if (forwarded.tryPrepareEarlyReply()) return true
     this.#isInUse = false
     this.#recycle()
     return false

@@ -15,7 +15,7 @@ import type { PeerPort } from '../../replication/peer-port.ts'
 import type { ReplicaView } from '../../replication/reads/replica-view.ts'
 import type { SlotRoles } from '../../replication/roles/slot-roles.ts'
 import type { LogWriter } from '../../replication/writes/log-writer.ts'
-import { clientOf, headOf, rawRequestsOffset, replyOf, requestBody } from './forward-codec.ts'
+import { clientOf, headOf, rawRequestsOf, replyOf, requestBody } from './forward-codec.ts'
 import { type ForwardItem, isFailover, NO_TRIES, type ReplyReceiver, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import type { Forwards } from './forwards.ts'
@@ -137,12 +137,7 @@ export class SubRequestSender {
       const reply = response === undefined ? undefined : replyOf(response, length)
       if (reply === undefined) receiver.fillReply(index, request.isWrite ? OUTCOME_UNKNOWN : UNREACHABLE)
       else if (!takeSignal(reply) || !isNotPrimary(reply)) receiver.fillReply(index, reply)
-      else
-        forwards.retry(
-          this.#itemOf(request, receiver, index, tries),
-          selfId,
-          body.subarray(rawRequestsOffset(body)),
-        )
+      else forwards.retry(this.#itemOf(request, receiver, index, tries), selfId, rawRequestsOf(body))
     })
     forwarded.begin(selfId, body).run()
     return forwarded.hasRun

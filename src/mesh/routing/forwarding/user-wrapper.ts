@@ -21,9 +21,11 @@ export function wrapRequest(user: User, request: Buffer): Buffer {
     .bytes
 }
 
-/** Returns the inner request, or undefined if `args` is not a wrapper. */
-export function unwrapRequest(args: Args): Buffer | undefined {
+export function isWrapped(args: Args): boolean {
   return args.count === 4 && args.is(0, AS_USER)
-    ? args.bytes.subarray(args.starts[3]!, args.ends[3]!)
-    : undefined
+}
+
+/** Returns the inner request of a wrapper. */
+export function unwrapRequest(args: Args): Buffer {
+  return args.bytes.subarray(args.starts[3]!, args.ends[3]!)
 }

@@ -5,7 +5,6 @@
  */
 
 import type { Args } from '../../../../resp/index.ts'
-import { MAY_REPLICATE, PUBSUB } from '../../../redis/commands/command.ts'
 import type { RoutedCommand } from '../../../redis/session/request-router.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import { ELSEWHERE, NO_PRIMARY, type SlotRoles } from '../../replication/roles/slot-roles.ts'
@@ -13,11 +12,6 @@ import { isOneSlot, isSinglePrimary } from '../admission/slot-rule.ts'
 import { crossSlot, NOT_SERVED } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
-
-/** PUBLISH or SPUBLISH. */
-export function isPublishCommand({ flags }: RoutedCommand): boolean {
-  return (flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)
-}
 
 /**
  * Returns the error or redirect, if any, for a client that follows redirects. `keys` holds the channels. SUNSUBSCRIBE

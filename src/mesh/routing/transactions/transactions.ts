@@ -41,7 +41,6 @@ import {
   TRANSACTION,
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
-import { isPublishCommand } from '../pubsub/shard-channels.ts'
 
 export class Transactions {
   readonly #deps: SubRequestDeps
@@ -302,7 +301,7 @@ class ForwardedTransaction implements SubRequestReceiver {
 /** A publish counts as a write, so that retries cannot deliver it twice. */
 function mustRunOnce(queued: QueuedCommand, args: Args): boolean {
   const spec = queued as CommandSpec
-  return spec.mayWrite(args) || spec.changesCatalog || isPublishCommand(spec)
+  return spec.mayWrite(args) || spec.changesCatalog || spec.isPublish
 }
 
 /**
@@ -312,7 +311,7 @@ function mustRunOnce(queued: QueuedCommand, args: Args): boolean {
 function isFullyLogged({ writeLevel }: Session, { commands, flags }: Transaction): boolean {
   const logsMessages = writeLevel !== 'one' && (flags & MAY_WRITE) !== 0
   return (commands as CommandSpec[]).every((spec) =>
-    spec.script !== undefined || isPublishCommand(spec) ? logsMessages : !spec.changesCatalog,
+    spec.script !== undefined || spec.isPublish ? logsMessages : !spec.changesCatalog,
   )
 }
 

@@ -59,10 +59,14 @@ test('early replies from a previous process, or for frames whose uncommitted wri
 })
 
 /**
- * Runs a request whose writes went into these batches (0: the copy of the requesting node is not enough), and sends
- * early replies if that is allowed.
+ * Runs a request with a write for each element of `mayReplyEarly`, and sends early replies if that is allowed. `sharedIndex`
+ * is the entry of the writes, or 0 if the copy of the requesting node is not enough.
  */
-function serve(indexes: readonly number[], { wantsAll = false, isWrite = true } = {}) {
+function serve(
+  sharedIndex: number,
+  mayReplyEarly: readonly boolean[],
+  { wantsAll = false, isWrite = true } = {},
+) {
   const reported: string[] = []
   const replies: (string | undefined)[] = []
   let barrier: Barrier | undefined
@@ -70,13 +74,14 @@ function serve(indexes: readonly number[], { wantsAll = false, isWrite = true } 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     grantedLeases: NO_LEASES,
+    sharedIndexWith: () => sharedIndex,
     followsParkedFrame: () => false,
     shouldScan: () => false,
     onLookAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
-      for (const index of indexes) {
-        barrier = forwarded.barrierFor(waitOf(wantsAll, isWrite), index)
+      for (const isAllowed of mayReplyEarly) {
+        barrier = forwarded.barrierFor(waitOf(wantsAll, isWrite), isAllowed)
         barrier.expectOneMore()
       }
       writer.ok()
@@ -89,7 +94,7 @@ function serve(indexes: readonly number[], { wantsAll = false, isWrite = true } 
     replies.push(bytes?.toString('latin1', 0, length))
   }).begin('p', body)
   forwarded.run()
-  if (forwarded.sharedIndex > 0)
+  if (forwarded.tryPrepareEarlyReply())
     forwarded.replyEarly(4, (bytes, length) => {
       const { index, number } = parseEarlyPrefix(bytes, 0, length)!
       reported.push(`${index} ${number} ${bytes.toString('latin1', EARLY_BYTES + 8, length)}`)
@@ -98,7 +103,7 @@ function serve(indexes: readonly number[], { wantsAll = false, isWrite = true } 
 }
 
 test('a frame gets an early reply up to its last batch, and needs no second message if that batch commits', () => {
-  const { answers: replies, barrier, reported } = serve([7, 9, 8])
+  const { answers: replies, barrier, reported } = serve(9, [true, true, true])
   assert.deepEqual(reported, ['9 4 +OK\r\n'])
   assert.equal(barrier.isAwaited, false, 'no owner has to hurry')
   for (let i = 0; i < 3; i++) barrier.completeOne()
@@ -106,17 +111,18 @@ test('a frame gets an early reply up to its last batch, and needs no second mess
 })
 
 test('an early reply is corrected if its write does not commit', () => {
-  const { answers: replies, barrier } = serve([7])
+  const { answers: replies, barrier } = serve(7, [true])
   barrier.onOutcomeUnknown()
   assert.match(replies[0]!, /-TIMEOUT the write was run but not acknowledged/)
 })
 
 test("a frame gets no early reply if one of its writes needs more than the coordinator's copy", () => {
-  for (const indexes of [
-    [0, 7],
-    [7, 0],
-  ]) {
-    const { answers: replies, barrier, reported } = serve(indexes)
+  for (const [sharedIndex, mayReplyEarly] of [
+    [7, [false, true]],
+    [7, [true, false]],
+    [0, [true, true]],
+  ] as const) {
+    const { answers: replies, barrier, reported } = serve(sharedIndex, mayReplyEarly)
     assert.deepEqual(reported, [])
     assert.equal(barrier.isAwaited, true)
     for (let i = 0; i < 2; i++) barrier.completeOne()

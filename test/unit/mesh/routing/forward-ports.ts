@@ -30,6 +30,7 @@ export const COORDINATOR_PORTS = {
   resolver: resolverWith(undefined),
   pausableMs: () => 0,
   votesFor: () => false,
+  votesForAllSlots: () => false,
   divide: () => false,
   connectionToClose: () => undefined,
 } satisfies Partial<ForwardPorts>

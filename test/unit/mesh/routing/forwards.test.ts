@@ -288,13 +288,13 @@ test('a finished frame releases its large buffer for the next large frame and ke
   // Test files share a process, and therefore the pool.
   emptyLargePool()
   const [first, second] = [new Frame(), new Frame()]
-  const own = first.raws.bytes
-  first.raws.reserve(40_000)
-  const large = first.raws.bytes
+  const own = first.body.bytes
+  first.body.reserve(40_000)
+  const large = first.body.bytes
   first.clear()
-  assert.equal(first.raws.bytes, own)
-  second.raws.reserve(40_000)
-  assert.equal(second.raws.bytes, large)
+  assert.equal(first.body.bytes, own)
+  second.body.reserve(40_000)
+  assert.equal(second.body.bytes, large)
 })
 
 test('a read is retried on the next primary only if it is small, because a large one may have crashed the first', () => {

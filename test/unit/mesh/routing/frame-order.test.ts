@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../../resp/index.ts'
-import { frameNumberOf, rawRequestsOffset } from '../../../../src/mesh/routing/forwarding/forward-codec.ts'
+import { frameNumberOf, rawRequestsOf } from '../../../../src/mesh/routing/forwarding/forward-codec.ts'
 import { NO_TRIES, newItem } from '../../../../src/mesh/routing/forwarding/forward-frame.ts'
 import { Forwards } from '../../../../src/mesh/routing/forwarding/forwards.ts'
 import { FrameOrder } from '../../../../src/mesh/routing/forwarding/frame-order.ts'
@@ -33,7 +33,11 @@ function lossyPair(lossShare: number, seed: number) {
         return clock.after(2, () => callback({ kind: 'failed', mayHaveRun: false, isOverloaded: true }))
       clock.after(1, () => {
         if (order.tryAccept('a', GENERATION, previous, frameNumberOf(own))) {
-          const numbers = [...own.toString('latin1', rawRequestsOffset(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
+          const numbers = [
+            ...rawRequestsOf(own)
+              .toString('latin1')
+              .matchAll(/k\r\n\$\d+\r\n(\d+)/g),
+          ]
           ran.push(...numbers.map((match) => Number(match[1])))
           const bytes = repliesTo(numbers.length)
           clock.after(1, () => callback({ kind: 'reply', bytes, start: 0, end: bytes.length }))
