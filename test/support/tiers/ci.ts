@@ -24,6 +24,7 @@ export const GATE: Readonly<Record<string, RegExp>> = {
   "the README's steps": /^test\/system\/namespaces\/readme\./,
   'npm start and the packed package': /^test\/system\/smoke\//,
   BullMQ: /^test\/system\/libraries\/libraries\./,
+  'the request budgets': /^test\/system\/mesh\/request-budgets\./,
   'a kill': /^test\/system\/failures\/mesh-failures\./,
   'a freeze': /^test\/system\/failures\/frozen-primary\./,
   'a partition': /^test\/system\/failures\/mesh-chaos\./,
