@@ -41,7 +41,9 @@ export function matchesGlob(
       // The input is exhausted. Extending the star would leave even fewer bytes, so this result is final.
       if (++at === end) return skipStars(pattern, token, patternEnd) === patternEnd
     } else {
-      if (tokenAfterStar === -1 || ++starEnd === end) return false
+      if (tokenAfterStar === -1) return false
+      starEnd = nextCandidate(pattern[tokenAfterStar]!, bytes, starEnd + 1, end, ignoresCase)
+      if (starEnd === end) return false
       at = starEnd
       token = tokenAfterStar
     }
@@ -51,6 +53,19 @@ export function matchesGlob(
 /** True for the pattern `*`, which needs no matching at all. */
 export function matchesAll(pattern: Uint8Array, start: number, end: number): boolean {
   return end - start === 1 && pattern[start] === STAR
+}
+
+/** Skips the bytes that cannot match the token after a star, if that is a plain byte. `first` is the token's first byte. */
+function nextCandidate(
+  first: number,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+  ignoresCase: boolean,
+): number {
+  if (ignoresCase || first === QUESTION_MARK || first === BRACKET_OPEN || first === BACKSLASH) return at
+  while (at < end && bytes[at] !== first) at++
+  return at
 }
 
 function skipStars(pattern: Uint8Array, token: number, patternEnd: number): number {

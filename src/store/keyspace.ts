@@ -500,11 +500,14 @@ export class Keyspace {
     if (this.fieldExpiries !== null) this.index.removeObserver(this.fieldExpiries.index)
     this.fieldExpiries = null
     this.entries.reset()
+    this.index.eachUsedSpan((start, end) => {
+      this.digest.reset(start, end)
+      this.expiries.perSlot.fill(0, start, end)
+    })
     this.index.reset()
-    // An empty keyspace has no digests.
-    if (this.totalKeyCount() > 0) this.digest.reset()
     this.keyCount.fill(0)
-    this.expiries.reset()
+    this.expiries.earliestMs = Number.POSITIVE_INFINITY
+    this.expiries.perDatabase.fill(0)
     this.#foundRef = 0
   }
 
@@ -659,12 +662,5 @@ class SlotExpiries extends ExpiryBounds {
   onRemoved(slot: number, database: number): void {
     this.perDatabase[database]!--
     this.perSlot[slot]!--
-  }
-
-  reset(): void {
-    if (this.earliestMs === Number.POSITIVE_INFINITY && this.perDatabase.every((count) => count === 0)) return
-    this.earliestMs = Number.POSITIVE_INFINITY
-    this.perDatabase.fill(0)
-    this.perSlot.fill(0)
   }
 }

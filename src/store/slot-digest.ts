@@ -15,8 +15,8 @@ export class SlotDigest {
   /** Two 32-bit sums per slot, side by side. */
   readonly sums = new Int32Array(SLOT_COUNT * 2)
 
-  reset(): void {
-    this.sums.fill(0)
+  reset(startSlot: number, endSlot: number): void {
+    this.sums.fill(0, startSlot * 2, endSlot * 2)
   }
 
   /** Adds the entry whose header begins at words[word]. */

@@ -137,9 +137,11 @@ export class ExpiryIndex implements TableObserver {
   onReset(): void {
     if (!this.#isUsed) return
     this.#isUsed = false
-    this.#bounds.fill(NEVER)
-    this.#ceilings.fill(NEVER)
-    this.#cells.fill(0)
+    this.#index.eachUsedSpan((start, end) => {
+      this.#bounds.fill(NEVER, start, end)
+      this.#ceilings.fill(NEVER, start, end)
+      this.#cells.fill(0, start, end)
+    })
     this.#trees.clear()
   }
 

@@ -35,7 +35,7 @@ export interface TableObserver {
    */
   onRehashed(from: number, into: number): void
   onCleared(table: number): void
-  /** The arena has been reset. */
+  /** The arena has been reset, and the tables are about to be. */
   onReset(): void
   /** Moves the table's data if its page is being evacuated. */
   vacate(table: number): void
@@ -136,10 +136,10 @@ export class HashIndex {
   reset(): void {
     this.arena.reset()
     for (const observer of this.#observers) observer.onReset()
-    // An empty table has no region, so empty blocks are zero already.
-    for (let block = 0; block < this.#blockCounts.length; block++)
-      if (this.#blockCounts[block] !== 0) this.#zeroTables(block << BLOCK_BITS, (block + 1) << BLOCK_BITS)
-    this.#zeroTables(this.#initialTableCount, this.#tablesTotal)
+    this.eachUsedSpan((start, end) => {
+      this.#heads.fill(0, start * 2, end * 2)
+      this.#count.fill(0, start, end)
+    })
     this.#blockCounts.fill(0)
     this.#directories.length = 0
     this.#freeDirectories.length = 0
@@ -147,9 +147,14 @@ export class HashIndex {
     this.#tablesTotal = this.#initialTableCount
   }
 
-  #zeroTables(start: number, end: number): void {
-    this.#heads.fill(0, start * 2, end * 2)
-    this.#count.fill(0, start, end)
+  /**
+   * Visits spans of table numbers outside of which all tables are empty. An array by table or slot is cleared only there,
+   * because test suites flush a few keys very often, and all such arrays together take more than half a megabyte.
+   */
+  eachUsedSpan(visit: (start: number, end: number) => void): void {
+    for (let block = 0; block < this.#blockCounts.length; block++)
+      if (this.#blockCounts[block] !== 0) visit(block << BLOCK_BITS, (block + 1) << BLOCK_BITS)
+    visit(this.#initialTableCount, this.#tablesTotal)
   }
 
   dropTable(table: number): void {

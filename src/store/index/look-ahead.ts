@@ -107,7 +107,7 @@ export class LookAhead {
     this.#readEntries(bytes)
   }
 
-  /** Prefetches entries that are about to be copied. */
+  /** Prefetches entries that are about to be read. */
   expectEntries(refs: readonly number[]): void {
     const segments = this.#entries.arena.u32
     let sum = 0

@@ -67,7 +67,7 @@ test('swapped versions of two keys, or pairs with equal sums, have different dig
 test('reset leaves every slot at zero', () => {
   const digest = new SlotDigest()
   for (let slot = 0; slot < SLOT_COUNT; slot++) add(digest, slot, slot + 1, 1)
-  digest.reset()
+  digest.reset(0, SLOT_COUNT)
   assert.ok(digest.sums.every((sum) => sum === 0))
 })
 

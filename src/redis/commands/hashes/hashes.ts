@@ -64,21 +64,31 @@ function setFields(call: Call): number {
   }
   let ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return -1
-  let spareBytes = ref === 0 ? initialCapacity(call) : 0
+  const { space } = call
+  const converts = (ref === 0 || !space.entries.isLarge(ref)) && needsTable(call)
+  let spareBytes = ref === 0 && !converts ? initialCapacity(call) : 0
   if (ref === 0) ref = createHash(call, spareBytes)
-  // As in Redis, the number of arguments decides the encoding, even if fields are repeated.
-  if (args.count - 2 > 2 * call.space.limits.hashListpackEntries && !call.space.entries.isLarge(ref))
-    ref = convertToTable(call.space, ref)
+  if (converts) ref = convertToTable(space, ref)
   let created = 0
   for (let i = 2; i < args.count; i += 2) {
     spareBytes -= packedSize(args.length(i)) + packedSize(args.length(i + 1))
     ref = putPair(call, ref, i, spareBytes)
     if (outcome.isNew) created++
-    else if (outcome.element !== 0) largeTableOf(call.space, ref).setExpiry(outcome.element, 0)
+    else if (outcome.element !== 0) largeTableOf(space, ref).setExpiry(outcome.element, 0)
   }
   call.fieldsChanged(ref, 2, 2)
   call.notify(NOTIFY_HASH, 'hset', 1)
   return created
+}
+
+/**
+ * As in Redis, the arguments decide the encoding in advance, even if fields are repeated. Job queues create a hash with a
+ * long payload for every job, and its other fields should not be packed first.
+ */
+function needsTable({ args, space: { limits } }: Call): boolean {
+  if (args.count - 2 > 2 * limits.hashListpackEntries) return true
+  for (let i = 2; i < args.count; i++) if (args.length(i) > limits.hashListpackValueBytes) return true
+  return false
 }
 
 function hsetnx(call: Call): void {

@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../../store/index/hash-slot.ts'
 import type { Call } from '../call.ts'
 import { type Command, READONLY } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
-import { areAllServed, countAll, isServed, servedKeyCount } from './served-slots.ts'
+import { areAllServed, countAll, eachServedEntry, isServed, servedKeyCount } from './served-slots.ts'
 
 /** Number of low hash bits omitted from a cursor. */
 const DROPPED_BITS = 15
@@ -103,15 +103,14 @@ function isExpired(call: Call, ref: number): boolean {
 
 function keys(call: Call): void {
   const { args, space, reply, database } = call
-  const { servedSlots } = call.node
-  const { index, entries } = space
+  const { entries } = space
   const pattern = args.bytes
   const patternStart = args.starts[1]!
   const patternEnd = args.ends[1]!
   const isMatchAll = matchesAll(pattern, patternStart, patternEnd)
   const mark = reply.mark()
   let count = 0
-  const visit = (_hash: number, ref: number): void => {
+  eachServedEntry(call, (ref) => {
     if (entries.databaseOf(ref) !== database) return
     const buffer = entries.keyBuffer(ref)
     const start = entries.keyStart(ref)
@@ -120,10 +119,7 @@ function keys(call: Call): void {
     if (isExpired(call, ref)) return
     reply.bulk(buffer, start, end)
     count++
-  }
-  for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
-    if (isServed(servedSlots, slot)) index.each(slot, visit)
-  }
+  })
   reply.insertArray(mark, count)
 }
 

@@ -8,6 +8,9 @@ import type { Keyspace } from '../../../store/keyspace.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Call } from '../call.ts'
 
+/** This many entries fit into the CPU's first-level cache. */
+const ENTRIES_PER_BATCH = 128
+
 export function isServed(served: Uint8Array | null, slot: number): boolean {
   return served === null || served[slot] === 1
 }
@@ -21,9 +24,7 @@ export function areAllServed({ router, servedSlots }: NodeState): boolean {
 export function servedKeyCount(call: Call): number {
   const { database, node, space } = call
   if (areAllServed(node)) return space.keyCount[database]!
-  return isOnlyDatabase(space, database)
-    ? countAll(space, node.servedSlots)
-    : countInDatabase(space, node.servedSlots, database)
+  return isOnlyDatabase(space, database) ? countAll(space, node.servedSlots) : countInDatabase(call)
 }
 
 /** Counts the keys of all databases in served slots. */
@@ -35,17 +36,35 @@ export function countAll(space: Keyspace, served: Uint8Array | null): number {
   return total
 }
 
-function countInDatabase(space: Keyspace, served: Uint8Array | null, database: number): number {
-  const { entries, index } = space
+function countInDatabase(call: Call): number {
+  const { database, space } = call
   let total = 0
   if (space.keyCount[database] === 0) return 0
-  const visit = (_hash: number, ref: number): void => {
-    if (entries.databaseOf(ref) === database) total++
+  eachServedEntry(call, (ref) => {
+    if (space.entries.databaseOf(ref) === database) total++
+  })
+  return total
+}
+
+/**
+ * Visits the entries of all databases in served slots. The visitor must not change the keyspace. Entries are scattered in
+ * memory, so they are prefetched in batches: waiting for each in turn would take most of the time.
+ */
+export function eachServedEntry({ node, space }: Call, visit: (ref: number) => void): void {
+  const { index, lookAhead } = space
+  const refs: number[] = []
+  const visitBatch = (): void => {
+    lookAhead.expectEntries(refs)
+    for (const ref of refs) visit(ref)
+    refs.length = 0
+  }
+  const add = (_hash: number, ref: number): void => {
+    if (refs.push(ref) === ENTRIES_PER_BATCH) visitBatch()
   }
   for (let slot = index.nextOccupied(0); slot < SLOT_COUNT; slot = index.nextOccupied(slot + 1)) {
-    if (isServed(served, slot)) index.each(slot, visit)
+    if (isServed(node.servedSlots, slot)) index.each(slot, add)
   }
-  return total
+  visitBatch()
 }
 
 /**

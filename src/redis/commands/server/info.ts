@@ -40,7 +40,10 @@ function matchesSection(section: InfoSection, name: string): boolean {
 }
 
 function textOf(section: InfoSection, call: Call): string {
-  return [`# ${section.title}`, ...section.lines(call), ''].join('\r\n')
+  // `join` would flatten each line separately. The reply writer flattens the concatenation once.
+  let text = `# ${section.title}\r\n`
+  for (const line of section.lines(call)) text += `${line}\r\n`
+  return text
 }
 
 const SAMPLES_PER_DATABASE = 64
