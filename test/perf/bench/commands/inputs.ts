@@ -51,6 +51,12 @@ function documentOf({ elements }: Size): string {
   return JSON.stringify({ number: 1, flag: true, text: 'text', array: range(elements), object })
 }
 
+/** The hash in which BullMQ, Bull and RQ store a job. Its payload is too long for a packed hash. */
+function jobFields(size: Size): string[] {
+  const fields = { name: 'job', data: documentOf(size), opts: '{"attempts":0}', timestamp: '1800000000000' }
+  return Object.entries({ ...fields, delay: '0', priority: '0' }).flat()
+}
+
 function populate(head: Request, { population }: Size, argumentsOf: (i: number) => string[]): Request[] {
   const count = Math.min(population, ITEMS_PER_REQUEST)
   return range(population / count).map((page) => [
@@ -77,7 +83,9 @@ const FIXTURES: Readonly<Record<string, (key: string, size: Size) => Request[]>>
   'volatile-hash': (key, { elements }) => [
     ['HSETEX', key, 'EX', '1000', 'FIELDS', String(elements), ...range(elements).flatMap(field)],
   ],
+  job: (key, size) => [['HSET', key, ...jobFields(size)]],
   list: (key, size) => [['RPUSH', key, ...range(size.elements).map(member)]],
+  list2: (key, size) => [['RPUSH', key, ...range(size.elements).map(member)]],
   set: (key, size) => [['SADD', key, ...range(size.elements).map(member)]],
   set2: (key, size) => [['SADD', key, ...overlapping(size).map(member)]],
   zset: (key, size) => [['ZADD', key, ...range(size.elements).flatMap(scored)]],
@@ -107,6 +115,7 @@ const ARGUMENTS: Readonly<Record<string, (size: Size, lastSetupReply: string) =>
   '@member': (size) => [member(size.elements / 2)],
   '@members': (size) => range(size.batch).map(member),
   '@fields': (size) => range(size.batch).flatMap(field),
+  '@job': jobFields,
   '@scored': (size) => range(size.batch).flatMap(scored),
   '@places': (size) => range(size.batch).flatMap(place),
   '@ids': (size) => range(size.batch).map(streamId),

@@ -12,13 +12,15 @@ import { type Side, startDefaultMesh, startRedis } from '../sides.ts'
 import { dependsOnSize, SIZES, type Size } from './inputs.ts'
 import { formatResults, type Result, ratioOf } from './results.ts'
 import { type Cost, Sampler } from './sampler.ts'
-import { selectWorkloads, type Workload } from './workloads.ts'
+import { selectWorkloads, WARM_UP_WORKLOADS, type Workload } from './workloads.ts'
 
 const PAGE = 'docs/command-benchmarks.md'
 const RESULTS_HEADING = '\n## Results\n'
 const SAMPLE_MS = 30
 /** The mesh warms up for as long as this many samples take. */
 const WARM_UP_SAMPLES = 8
+/** For each of WARM_UP_WORKLOADS. */
+const SHARED_WARM_UP_MS = 5000
 const CALIBRATION_STEPS_MIN = 4
 const GROWTH_MAX = 8
 const QUICK_CALL_COUNT = 4
@@ -40,6 +42,7 @@ export async function measureCommands(options: CommandOptions): Promise<boolean>
   const workloads = selectWorkloads(options.only)
   const [mesh, valkey] = await Promise.all([startDefaultMesh(), startRedis([], options.valkey)])
   const { commandNames, version } = await describe(valkey)
+  if (!options.isQuick) await warmUpSharedPath(mesh)
   const results: Result[] = []
   let isComplete = true
   for (const [index, workload] of workloads.entries()) {
@@ -63,6 +66,14 @@ export async function measureCommands(options: CommandOptions): Promise<boolean>
     writeFileSync(path.join(ROOT, PAGE), `${introduction}${RESULTS_HEADING}\n${markdown}`)
   }
   return isComplete
+}
+
+async function warmUpSharedPath(mesh: Side): Promise<void> {
+  for (const workload of WARM_UP_WORKLOADS) {
+    const sampler = await Sampler.open(mesh, workload, SIZES[0]!)
+    await warmUp([sampler], SHARED_WARM_UP_MS / WARM_UP_SAMPLES)
+    sampler.close()
+  }
 }
 
 async function describe(valkey: Side): Promise<{ commandNames: Set<unknown>; version: string }> {

@@ -49,6 +49,7 @@ const PIPELINED = [
   'BITFIELD_RO string GET u16 3',
   // Keys
   'DEL hash#',
+  'DEL job#',
   'UNLINK hash#',
   'EXISTS @keys',
   'TOUCH @keys',
@@ -81,6 +82,7 @@ const PIPELINED = [
   // Hashes
   'HSET hash @fields',
   'HMSET hash @fields',
+  'HMSET new# @job',
   'HSETNX hash# field value',
   'HDEL hash# @members',
   'HGET hash @member',
@@ -123,6 +125,7 @@ const PIPELINED = [
   'LREM list# 0 @member',
   'LPOS list @member',
   'LMOVE list list LEFT RIGHT',
+  'LMOVE list list2 LEFT RIGHT ; LMOVE list2 list LEFT RIGHT',
   'RPOPLPUSH list list',
   'LMPOP 1 list# LEFT COUNT @count',
   'BLPOP list# 1',
@@ -267,6 +270,8 @@ const PIPELINED = [
 const SEQUENTIAL = [
   'GET string',
   'SET target @value',
+  'RENAME list target ; RENAME target list',
+  'SETEX target 1000 value ; FLUSHDB',
   'MSET @pairs ; FLUSHDB',
   'MSET @pairs ; FLUSHALL',
   'SWAPDB 0 1 @database',
@@ -328,6 +333,11 @@ export const WORKLOADS: readonly Workload[] = [
   ...SEQUENTIAL.map((template) => workloadOf(template, 'sequential')),
   ...ON_NEW_CONNECTION.map((template) => workloadOf(template, 'new connection')),
 ]
+
+/** A new mesh runs these first. Otherwise the first rows would measure how V8 compiles the path that all writes share. */
+export const WARM_UP_WORKLOADS: readonly Workload[] = (['pipelined', 'sequential'] as const).map((mode) =>
+  workloadOf('SET target @value ; GET target ; HSET new# @fields ; DEL new#', mode),
+)
 
 /** The workloads with one of these commands or command groups, or all if none is given. */
 export function selectWorkloads(names: readonly string[]): readonly Workload[] {
