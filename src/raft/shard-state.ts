@@ -99,7 +99,7 @@ export class ShardState implements Copy {
 
   /** Such a learner must not be promoted. A voter takes every entry, because the deletions that would help it are among them. */
   get isOverfullLearner(): boolean {
-    return this.host.store.isFull && !this.isVoter
+    return !this.isVoter && this.host.store.isFull
   }
 
   isReachable(member: Member): boolean {

@@ -12,7 +12,7 @@ import { LargeValues } from './memory/large-values.ts'
 import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/out-of-line-values.ts'
 import type { Span } from './span.ts'
 
-const INLINE_VALUE_MAX = CELL_BYTES_MAX - E.HEADER_BYTES - E.KEY_INLINE_MAX
+export const INLINE_VALUE_MAX = CELL_BYTES_MAX - E.HEADER_BYTES - E.KEY_INLINE_MAX
 const OUTSIDE_BITS = 3 << E.META_STORAGE_SHIFT
 
 export class Entries {

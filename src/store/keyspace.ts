@@ -23,7 +23,7 @@ import { LookAhead } from './index/look-ahead.ts'
 import type { Journal } from './journal.ts'
 import type { DatabaseObserver, KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
-import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
+import { NO_EXPIRY, setPlain } from './plain-string.ts'
 import { SliceEncoders } from './slices/slice-encoders.ts'
 import { SlotDigest } from './slot-digest.ts'
 import type { SnapshotHooks } from './snapshot-hooks.ts'
@@ -53,6 +53,8 @@ export class Keyspace {
   /** Finds hashes by their first field expiry. Null until a field gets an expiry. */
   fieldExpiries: ExpiryBounds | null = null
   readonly lookAhead: LookAhead
+  /** Set only by `replaceSecret`. The object never changes, so a table that keeps it is not affected. */
+  secret: HashSecret
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
@@ -109,26 +111,20 @@ export class Keyspace {
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
-  #secret: HashSecret
 
   constructor(secret: HashSecret) {
-    this.#secret = secret
+    this.secret = secret
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
     this.expiries = new SlotExpiries(this.index)
     this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
-  /** The object never changes, so a table that keeps it is not affected by `replaceSecret`. */
-  get secret(): HashSecret {
-    return this.#secret
-  }
-
   /** The keyspace must be empty. The secret is copied, because the caller may reuse its object. */
   replaceSecret({ key0, key1 }: HashSecret): void {
-    this.#secret = { key0, key1 }
+    this.secret = { key0, key1 }
     this.tombstones?.clear()
-    this.lookAhead.replaceSecret(this.#secret)
+    this.lookAhead.replaceSecret(this.secret)
   }
 
   /** Number of keys across all databases. */
@@ -161,7 +157,7 @@ export class Keyspace {
     let ref = this.#foundRef
     // Scripts, replays and hot keys repeat lookups. Comparing the key is cheaper than hashing it, unless the hash was
     // prefetched.
-    if (ref === 0 || this.lookAhead.keys.refersTo(key) || !this.#keyEquals(ref, database, key, start, end)) {
+    if (ref === 0 || this.lookAhead.keys.bytes === key || !this.#keyEquals(ref, database, key, start, end)) {
       this.#hashKey(key, start, end)
       ref = this.index.seek(this.#foundSlot, this.#foundHash)
       while (ref !== 0 && !this.#keyEquals(ref, database, key, start, end)) ref = this.index.seekNext()
@@ -247,7 +243,7 @@ export class Keyspace {
   ): number {
     const plain = keepsExpiry
       ? 0
-      : overwritePlain(this, database, key, start, end, value, valueStart, valueEnd, NO_EXPIRY)
+      : setPlain(this, database, key, start, end, value, valueStart, valueEnd, NO_EXPIRY)
     if (plain !== 0) return plain
     let ref = this.lookupWrite(database, key, start, end)
     const length = valueEnd - valueStart

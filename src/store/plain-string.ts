@@ -1,12 +1,12 @@
 /**
- * Fast paths for GET and SET on plain strings (inline, no flags, with or without an expiry), where the new value fits
- * the existing cell. `Keyspace` and `Entries` need a dozen small calls for this. Working directly on views loaded once
+ * Fast paths for GET and SET on plain strings (inline, no flags, with or without an expiry), where the key is new or the
+ * value fits its cell. `Keyspace` and `Entries` need a dozen small calls for this. Working directly on views loaded once
  * takes two thirds of the time (npm run bench -- --only set,get). Replicated writes use the same fast path. If the
  * general path is required, functions return false or 0 without changing anything.
  */
 import { copyBytes, type ReplyWriter } from '../../resp/index.ts'
 import { supersedes } from './effects/replay-rule.ts'
-import type { Entries } from './entries.ts'
+import { type Entries, INLINE_VALUE_MAX } from './entries.ts'
 import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from './entry.ts'
 import type { Hlc } from './hybrid-logical-clock.ts'
 import type { HashIndex } from './index/hash-index.ts'
@@ -47,6 +47,7 @@ export interface PlainStrings {
   newSlot: number
   newTerm: number
   newVersion: number
+  touch(ref: number): void
 }
 
 /** An `expiryMs` of 0 means no expiry. */
@@ -56,9 +57,12 @@ export interface Expiring {
 
 export const NO_EXPIRY: Expiring = { expiryMs: 0 }
 
+/** The key may have an entry, which only the general path can find or handle. */
+const NOT_PLAIN = -1
+
 /**
- * Returns the ref of a key's plain string, expired or not, or 0. Leaves the slot and hash in `space.lookAhead`. Callers
- * reload the arena views, which are in the CPU cache by then.
+ * Returns the ref of a key's plain string, expired or not, 0 if the key has no entry, or NOT_PLAIN. Leaves the slot and hash in
+ * `space.lookAhead`. Callers reload the arena views, which are in the CPU cache by then.
  */
 function findPlain(
   space: PlainStrings,
@@ -67,15 +71,37 @@ function findPlain(
   start: number,
   end: number,
 ): number {
-  if (end - start > KEY_INLINE_MAX) return 0
+  if (end - start > KEY_INLINE_MAX) return NOT_PLAIN
   const lookAhead = space.lookAhead
   lookAhead.hashKey(key, start, end)
   const ref = space.index.seek(lookAhead.slot, lookAhead.hash)
   if (ref === 0) return 0
   // Type string, storage inline and no flags are all zero bits, so the expected word is known.
   const meta = space.arena.u32[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + 7]
-  if (meta !== end - start + (database << META_DATABASE_SHIFT)) return 0
-  return lookAhead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : 0
+  if (meta !== end - start + (database << META_DATABASE_SHIFT)) return NOT_PLAIN
+  return lookAhead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : NOT_PLAIN
+}
+
+/**
+ * Creates the entry of a key for which `findPlain` has just returned 0, without a value or a version. Returns NOT_PLAIN if the
+ * value would not be inline.
+ */
+function createPlain(
+  space: PlainStrings,
+  database: number,
+  key: Uint8Array,
+  start: number,
+  end: number,
+  valueLength: number,
+): number {
+  if (valueLength > INLINE_VALUE_MAX) return NOT_PLAIN
+  const { hash, slot } = space.lookAhead
+  const ref = space.entries.create(database, TYPE_STRING, key, start, end, valueLength)
+  space.entries.setAccess(ref, space.nextLfuState === null ? space.accessClock : space.nextLfuState(-1))
+  space.index.insert(slot, hash, ref)
+  space.keyCount[database]!++
+  space.tombstones?.onEntryCreated(space, ref, slot, hash)
+  return ref
 }
 
 function isExpired(space: PlainStrings, ref: number): boolean {
@@ -83,7 +109,7 @@ function isExpired(space: PlainStrings, ref: number): boolean {
   return expiryMs !== 0 && expiryMs <= space.nowMs
 }
 
-/** Writes the value of an entry found by `findPlain`. Returns false if it needs a different cell size. */
+/** Writes the value of a plain string. Returns false if it needs a different cell size. */
 function replaceValue(
   space: PlainStrings,
   ref: number,
@@ -117,7 +143,7 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
 }
 
 /**
- * Stamps an entry found by `findPlain` with the version and term in `space`, and updates the digest and the last-change
+ * Replaces `space.baseVersion` with the new version and term in `space`, and updates the digest and the other last-change
  * fields. Versions and times are passed in fields because V8 boxes any argument that is not a small integer.
  */
 function restamp(space: PlainStrings, ref: number): void {
@@ -125,7 +151,7 @@ function restamp(space: PlainStrings, ref: number): void {
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   space.baseTerm = words[word + 4]!
-  space.digest.subtract(slot, words, word)
+  if (space.baseVersion !== 0) space.digest.subtract(slot, words, word)
   space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1] = space.newVersion
   words[word + 4] = space.newTerm
   space.digest.add(slot, words, word)
@@ -144,7 +170,7 @@ export function replyPlain(
 ): boolean {
   if (space.nextLfuState !== null) return false
   const ref = findPlain(space, database, key, start, end)
-  if (ref === 0 || isExpired(space, ref)) return false
+  if (ref === 0 || ref === NOT_PLAIN || isExpired(space, ref)) return false
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   // Most reads fall into the same second as the last one: do not dirty the cache line then.
@@ -155,8 +181,8 @@ export function replyPlain(
   return true
 }
 
-/** Overwrites the value and the expiry, and stamps the change; returns the ref, or 0. */
-export function overwritePlain(
+/** Sets the value and the expiry, and stamps the change; returns the ref, or 0. */
+export function setPlain(
   space: PlainStrings,
   database: number,
   key: Uint8Array,
@@ -167,9 +193,11 @@ export function overwritePlain(
   valueEnd: number,
   expiring: Expiring,
 ): number {
-  if (space.forcedVersion !== 0 || space.snapshots !== null || space.nextLfuState !== null) return 0
-  const ref = findPlain(space, database, key, start, end)
-  if (ref === 0) return 0
+  if (space.forcedVersion !== 0 || space.snapshots !== null) return 0
+  const found = findPlain(space, database, key, start, end)
+  if (found === 0 && space.observer?.onCreated) return 0
+  const ref = found === 0 ? createPlain(space, database, key, start, end, valueEnd - valueStart) : found
+  if (ref === NOT_PLAIN) return 0
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   // V8 does not inline every callee here, so skip two calls for keys without an expiry.
@@ -177,7 +205,7 @@ export function overwritePlain(
   if (hasExpiry && isExpired(space, ref)) return 0
   if (!replaceValue(space, ref, end - start, value, valueStart, valueEnd)) return 0
   if (hasExpiry || expiring.expiryMs !== 0) replaceExpiry(space, ref, database, expiring)
-  if (space.touchesAccess) space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 5] = space.accessClock
+  if (found !== 0) space.touch(ref)
   space.baseVersion = doubles[word >> 1]!
   space.hlc.stamp(space)
   space.newTerm = space.terms[space.lookAhead.slot]!
@@ -208,53 +236,20 @@ export function applyPlain(
   valueEnd: number,
 ): boolean {
   const { database, keyEnd, keyStart, term, version } = put
-  if (keyEnd - keyStart > KEY_INLINE_MAX || space.watcherCount !== 0) return false
-  const ref = findPlain(space, database, bytes, keyStart, keyEnd)
-  if (ref === 0) return createPlain(space, put, bytes, valueStart, valueEnd)
+  if (space.watcherCount !== 0) return false
+  const found = findPlain(space, database, bytes, keyStart, keyEnd)
+  const ref =
+    found === 0 ? createPlain(space, database, bytes, keyStart, keyEnd, valueEnd - valueStart) : found
+  if (ref === NOT_PLAIN) return false
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   const localVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
-  const isNewer = supersedes(version, term, localVersion, words[word + 4]!)
+  const isNewer = found === 0 || supersedes(version, term, localVersion, words[word + 4]!)
   if (!isNewer || !replaceValue(space, ref, keyEnd - keyStart, bytes, valueStart, valueEnd)) return false
   replaceExpiry(space, ref, database, put)
   space.baseVersion = localVersion
   space.newVersion = version
   space.newTerm = term
   restamp(space, ref)
-  return true
-}
-
-/** Creates the entry after `findPlain` missed. Returns false if another entry or a tombstone might conflict. */
-function createPlain(
-  space: PlainStrings,
-  put: PlainPut,
-  bytes: Uint8Array,
-  valueStart: number,
-  valueEnd: number,
-): boolean {
-  const { database, keyEnd, keyStart, term, version } = put
-  const { lookAhead, entries, tombstones } = space
-  const length = valueEnd - valueStart
-  const { hash, slot } = lookAhead
-  if (space.index.seek(slot, hash) !== 0) return false
-  if (tombstones !== null && tombstones.countIn(slot) !== 0) return false
-  const ref = entries.create(database, TYPE_STRING, bytes, keyStart, keyEnd, length)
-  const segment = ref >>> SEGMENT_SHIFT
-  const words = entries.arena.u32[segment]!
-  const word = (ref & SEGMENT_MASK) << 2
-  copyBytes(bytes, valueStart, valueEnd, entries.valueBuffer(ref), entries.valueStart(ref))
-  entries.arena.f64[segment]![word >> 1] = version
-  words[word + 4] = term
-  words[word + 5] = space.nextLfuState === null ? space.accessClock : space.nextLfuState(-1)
-  space.index.insert(slot, hash, ref)
-  replaceExpiry(space, ref, database, put)
-  space.keyCount[database]!++
-  space.digest.add(slot, words, word)
-  space.baseVersion = 0
-  space.baseTerm = 0
-  space.newVersion = version
-  space.newTerm = term
-  space.newSlot = slot
-  space.changes++
   return true
 }

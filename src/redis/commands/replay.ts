@@ -73,6 +73,8 @@ export class Replay {
   term = 0
   keyStart = 0
   keyEnd = 0
+  /** The key's slot, set by `applyRead`. */
+  slot = 0
   /** Set only on the plain-string fast path. */
   expiryMs = 0
   readonly #node: NodeState
@@ -128,7 +130,9 @@ export class Replay {
 
   /** Applies the most recently read effect. */
   applyRead(nowMs: number): ReplayOutcome {
-    const outcome = this.#applyRead(nowMs)
+    const isPlain = this.verb === EFFECT_PUT && this.#tryApplyPlainString()
+    if (isPlain) this.slot = this.#space.newSlot
+    const outcome = isPlain ? 'applied' : this.#applyAsCommand(nowMs)
     if (this.#space.journal !== null && outcome === 'applied') this.#writeToJournal(this.#space.journal)
     return outcome
   }
@@ -143,9 +147,10 @@ export class Replay {
     if (ref !== 0) journal.onValueMoved(ref)
   }
 
-  #applyRead(nowMs: number): ReplayOutcome {
-    if (this.verb === EFFECT_PUT && this.#tryApplyPlainString()) return 'applied'
+  /** Uses the keyspace as a command would, but with the effect's version and without a command's side effects. */
+  #applyAsCommand(nowMs: number): ReplayOutcome {
     const space = this.#space
+    this.slot = space.lookAhead.slotOf(this.#args.bytes, this.keyStart, this.keyEnd)
     const hits = space.stats.hits
     const misses = space.stats.misses
     const touchesAccess = space.touchesAccess
@@ -183,12 +188,13 @@ export class Replay {
     const args = this.#args
     const { bytes } = args
     const start = args.starts[1]!
-    const length = args.length(1) - STRING_HEAD_BYTES
+    const end = args.ends[1]!
+    const length = end - start - STRING_HEAD_BYTES
     if (length < 0 || bytes[start] !== TYPE_STRING || bytes[start + 9] !== 0) return false
     this.expiryMs = this.#view.getFloat64(start + 1, true)
     const isValid = this.expiryMs >= 0 && this.expiryMs < Number.POSITIVE_INFINITY
     if (!isValid || this.#view.getUint32(start + 10, true) !== length) return false
-    return applyPlain(this.#space, this, bytes, start + STRING_HEAD_BYTES, args.ends[1]!)
+    return applyPlain(this.#space, this, bytes, start + STRING_HEAD_BYTES, end)
   }
 
   /** Reads the header and arguments. Returns the verb, or 0 if the effect is malformed. */

@@ -143,7 +143,11 @@ export class EffectLog {
   put(ref: number): void {
     if (!this.isOn) return
     if (this.route !== null) this.#setWriter(this.route.writerFor(this.#space.newSlot))
-    if (this.#putPlain(ref)) return
+    this.#fillVersions()
+    if (writePlainPut(this.#space.arena, ref, this.#head, this.out)) {
+      this.count++
+      return
+    }
     this.#headerAndKey(EFFECT_PUT, ref, 2)
     const mark = this.out.beginSized()
     writeEntry(this.#space, ref, this.out)
@@ -220,13 +224,6 @@ export class EffectLog {
     if (this.route !== null) this.#setWriter(this.route.writerFor(slot))
     this.count++
     writeDatabaseChange(verb, argument, hlc.next(nowMs, 0), terms[slot]!, this.out)
-  }
-
-  #putPlain(ref: number): boolean {
-    this.#fillVersions()
-    if (!writePlainPut(this.#space.arena, ref, this.#head, this.out)) return false
-    this.count++
-    return true
   }
 
   #setWriter(writer: ByteWriter): void {

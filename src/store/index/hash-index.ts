@@ -30,7 +30,7 @@ const BLOCK_BITS = 6
 /** Keeps data about the ranges of tables (region.ts) in the index's arena. */
 export interface TableObserver {
   /**
-   * `into` has received pairs of `from`. If both are the same table, it has a new region or its directory has changed.
+   * `into` has received pairs of `from`. If both are the same table, its region was replaced or its directory has changed.
    * That is reported before the table receives pairs of another.
    */
   onRehashed(from: number, into: number): void
@@ -284,7 +284,7 @@ export class HashIndex {
 
   insert(root: number, hash: number, ref: number): void {
     let table = this.tableOf(root, hash)
-    if (this.#heads[table * 2] === 0) this.#resize(table, REGION_BITS_MIN)
+    if (this.#heads[table * 2] === 0) this.#allocateRegion(table, REGION_BITS_MIN)
     else if (this.#isFull(table)) table = this.#grow(root, table, hash)
     const base = this.#heads[table * 2]!
     insertPair(

@@ -40,7 +40,8 @@ export class KeyGroups {
   }
 
   slotOf(key: Uint8Array, start: number, end: number): number {
-    return slotOf(key, start, this.#ruleOf(key, start, end) === null ? end : this.#matchEnd)
+    const isGrouped = this.patterns.length > 0 && this.#ruleOf(key, start, end) !== null
+    return slotOf(key, start, isGrouped ? this.#matchEnd : end)
   }
 
   /** Returns the pattern that determines the key's slot, or undefined if the key uses its Redis Cluster slot. */

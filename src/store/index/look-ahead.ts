@@ -122,13 +122,13 @@ export class LookAhead {
 
   /** Drops the prefetched results: the bytes may change from now on. */
   forget(): void {
-    this.keys.forget()
-    this.#elements.forget()
+    this.keys.bytes = null
+    this.#elements.bytes = null
   }
 
   /** Like `forget`, but only if the prefetched keys are in this buffer. */
   forgetKeysIn(bytes: Uint8Array): void {
-    if (this.keys.refersTo(bytes)) this.forget()
+    if (this.keys.bytes === bytes) this.forget()
   }
 
   /** Sets `slot` and `hash` of a key. */
@@ -165,7 +165,7 @@ export class LookAhead {
     const words = arena.u32[ref >>> SEGMENT_SHIFT]!
     let word = ((ref & SEGMENT_MASK) << 2) + (headBytes >> 2)
     const wordsEnd = IS_BIG_ENDIAN ? start : end - 3
-    if (this.keys.refersTo(bytes)) {
+    if (this.keys.bytes === bytes) {
       const { view } = this.keys
       for (; start < wordsEnd; start += 4) if (words[word++] !== view.getUint32(start, true)) return false
     }
@@ -230,8 +230,8 @@ export const EXPECTED_SPANS_MAX = 64
  */
 class ExpectedSpans {
   /** The buffer of the spans; null when there are none. */
-  #bytes: Uint8Array | null = null
-  /** A view of the same buffer for reading words. `forget` keeps it: most chunks arrive in the same buffer. */
+  bytes: Uint8Array | null = null
+  /** A view of the same buffer for reading words. It outlives the spans, because most chunks arrive in the same buffer. */
   view: DataView = new DataView(new ArrayBuffer(0))
   #viewed: Uint8Array | null = null
   readonly starts = new Int32Array(EXPECTED_SPANS_MAX)
@@ -246,7 +246,7 @@ class ExpectedSpans {
 
   /** Copies the bounds of every `step`-th span from `first` on; the caller fills in `tables` and `hashes`. */
   begin(bytes: Uint8Array, starts: Int32Array, ends: Int32Array, count: number, first = 0, step = 1): void {
-    this.#bytes = bytes
+    this.bytes = bytes
     if (bytes !== this.#viewed) {
       this.#viewed = bytes
       this.view = viewOf(bytes)
@@ -271,19 +271,9 @@ class ExpectedSpans {
     return false
   }
 
-  /** True if the current spans, and `view`, refer to this buffer. */
-  refersTo(bytes: Uint8Array): boolean {
-    return bytes === this.#bytes
-  }
-
-  /** Drops the spans: the bytes may change from now on. */
-  forget(): void {
-    this.#bytes = null
-  }
-
   /** Index of the span bytes[start, end), or -1. */
   indexOf(bytes: Uint8Array, start: number, end: number): number {
-    if (bytes !== this.#bytes) return -1
+    if (bytes !== this.bytes) return -1
     let at = this.#cursor
     while (at < this.count && this.starts[at]! < start) at++
     this.#cursor = at

@@ -1,12 +1,11 @@
-// Tests the fast path for replicated plain strings whose keys do not exist locally, and the cases that need the normal
-// path.
+// Tests the fast path for plain strings whose keys do not exist yet, and the cases that need the normal path.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { TYPE_SET } from '../../../src/store/entry.ts'
+import { HEADER_BYTES, TYPE_SET } from '../../../src/store/entry.ts'
 import { hashSecret, slotOf } from '../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
-import { applyPlain, NO_EXPIRY, overwritePlain } from '../../../src/store/plain-string.ts'
+import { applyPlain, NO_EXPIRY, setPlain } from '../../../src/store/plain-string.ts'
 import { Tombstones } from '../../../src/store/tombstones.ts'
 import { Prng } from '../../support/prng.ts'
 
@@ -32,7 +31,7 @@ function peek(space: Keyspace, name: string): number {
   return space.peek(3, Buffer.from(name), 0, name.length)
 }
 
-test('the fast path for SET creates the same entry as the normal path, byte for byte', () => {
+test('a replicated SET creates the same entry as the normal path, byte for byte', () => {
   for (const length of [0, 1, 100, 256, 257, 4096]) {
     const value = Buffer.from(new Prng(length).bytes(length))
     const [short, long] = [freshSpace(), freshSpace()]
@@ -66,21 +65,50 @@ test("the fast path keeps a key's expiry and registers it with the slot", () => 
   assert.equal(space.expiries.index.boundOf(slotOf(Buffer.from('name'), 0, 4)), NOW_MS + 50)
 })
 
-test('the fast path does nothing if the key or its slot needs the normal path', () => {
+test('the fast path does nothing if the write needs the normal path', () => {
   const value = Buffer.from('v')
   const name = Buffer.from('name')
   const held = freshSpace()
   held.changed(held.create(3, TYPE_SET, name, 0, 4, 0))
-  const removed = freshSpace()
-  removed.remove(removed.setString(3, name, 0, 4, value, 0, 1, false))
   const watched = freshSpace()
   watched.watcherCount = 1
-  for (const space of [held, removed, watched]) {
+  for (const space of [held, watched]) {
     const before = [space.changes, space.keyCount[3], ...space.digest.sums]
     assert.equal(bear(space, 'name', value), false)
     assert.deepEqual([space.changes, space.keyCount[3], ...space.digest.sums], before)
   }
   assert.equal(bear(freshSpace(), 'n'.repeat(70_000), value), false)
+  assert.equal(bear(freshSpace(), 'name', Buffer.alloc(70_000)), false)
+})
+
+test("a client's SET creates the same entry as the normal path, and drops the tombstone", () => {
+  const [name, value] = [Buffer.from('name'), Buffer.from('value')]
+  const [short, long] = [freshSpace(), freshSpace()].map((space) => {
+    space.terms.fill(5)
+    space.nextLfuState = (access) => (access === -1 ? 9 : 10)
+    space.remove(space.setString(3, name, 0, 4, value, 0, 5, false))
+    assert.equal(space.tombstones!.count, 1)
+    return space
+  }) as [Keyspace, Keyspace]
+  assert.notEqual(setPlain(short, 3, name, 0, 4, value, 0, 5, NO_EXPIRY), 0)
+  long.setString(3, name, 0, 4, value, 0, 5, true)
+  const stateOf = (space: Keyspace) => {
+    const { baseTerm, baseVersion, changes, digest, entries, keyCount, newSlot, newTerm, newVersion } = space
+    const ref = peek(space, 'name')
+    const end = entries.valueStart(ref) + 5
+    const cell = entries.valueBuffer(ref).subarray(entries.keyStart(ref) - HEADER_BYTES, end)
+    return { baseTerm, baseVersion, cell, changes, digest, keyCount, newSlot, newTerm, newVersion }
+  }
+  assert.deepEqual(stateOf(short), stateOf(long))
+  assert.equal(short.tombstones!.count, 0)
+})
+
+test('SET reports a new key to the observer that asks for it', () => {
+  const space = freshSpace()
+  const created: number[] = []
+  space.observer = { onCreated: (_, ref) => void created.push(ref), onChanged() {}, onRemoved() {} }
+  const ref = space.setString(3, Buffer.from('name'), 0, 4, Buffer.from('v'), 0, 1, false)
+  assert.deepEqual(created, [ref])
 })
 
 test('an overwrite keeps its fast path while keys are observed, and reports the change', () => {
@@ -91,7 +119,7 @@ test('an overwrite keeps its fast path while keys are observed, and reports the 
   space.observer = { onCreated: null, onChanged: (...change) => void changes.push(change), onRemoved() {} }
   for (const watcherCount of [0, 1]) {
     space.watcherCount = watcherCount
-    assert.equal(overwritePlain(space, 3, Buffer.from('name'), 0, 4, Buffer.from('w'), 0, 1, NO_EXPIRY), ref)
+    assert.equal(setPlain(space, 3, Buffer.from('name'), 0, 4, Buffer.from('w'), 0, 1, NO_EXPIRY), ref)
   }
   assert.deepEqual(changes, [[3, ref]])
 })

@@ -5,6 +5,7 @@
  * the primary decides when a key is removed, and it logs that.
  */
 
+import { withView } from '../../../../resp/index.ts'
 import type { Range, SlotSet } from '../../../raft/slot-set.ts'
 import {
   ABSENT,
@@ -54,6 +55,7 @@ export interface KeyspaceStoreDeps {
 
 /** About five milliseconds of work. */
 const REMOVALS_PER_TICK = 16_384
+const NO_BYTES = withView(Buffer.alloc(0))
 
 export class KeyspaceStore implements Store {
   /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */
@@ -66,6 +68,7 @@ export class KeyspaceStore implements Store {
   readonly slabPool = new LogSlabPool()
   readonly #deps: KeyspaceStoreDeps
   readonly #space: Keyspace
+  readonly #batchReader = new ByteReader(NO_BYTES, 0, 0)
   readonly #scan = new EffectScan()
   readonly #scratch = new ByteWriter()
   readonly #slabs = new Slabs()
@@ -94,6 +97,10 @@ export class KeyspaceStore implements Store {
 
   onTick(): void {
     this.#removalsLeft = REMOVALS_PER_TICK
+    // These refer to the last batch, which may be large.
+    this.#batchReader.reset(NO_BYTES, 0, 0)
+    this.#scan.bytes = null
+    this.#deps.replay.release()
   }
 
   /** Makes the points of keys equal to the primary's. Returns false if keys are already indexed under another secret. */
@@ -114,7 +121,8 @@ export class KeyspaceStore implements Store {
     const batch = spanOf(payload)
     const { replay } = this.#deps
     const { lookAhead } = this.#space
-    const input = new ByteReader(batch.bytes, batch.start, effectsEndOf(batch))
+    const input = this.#batchReader
+    input.reset(batch.bytes, batch.start, effectsEndOf(batch))
     const index = this.#deps.nextIndex()
     const nowMs = this.#deps.wallMs()
     const scan = this.#scan
@@ -123,7 +131,7 @@ export class KeyspaceStore implements Store {
     this.failure = undefined
     this.counters.bytes += input.end - batch.start
     scan.until = lookAhead.shouldScan() ? 0 : input.end
-    while (!input.isAtEnd && isComplete) {
+    while (input.position < input.end && isComplete) {
       const appliedBytes = input.position - batch.start
       if (input.position >= scan.until) {
         scan.scan(input)
@@ -132,15 +140,14 @@ export class KeyspaceStore implements Store {
       if (input.bytes[input.position]! >= EFFECT_FLUSH)
         isComplete = this.#applyDatabaseChange(readEffect(input), slots)
       else if (replay.read(input)) {
-        this.lastChangeIndexes[lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)] = index
         isComplete = this.#applyRead(nowMs)
+        this.lastChangeIndexes[replay.slot] = index
       } else isComplete = false
       if (!isComplete) this.failure = { batch, appliedBytes }
       this.counters.applied++
     }
     this.isApplyingBatch = false
     lookAhead.forget()
-    replay.release()
     return isComplete
   }
 

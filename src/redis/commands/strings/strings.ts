@@ -9,7 +9,7 @@
 
 import type { Args } from '../../../../resp/index.ts'
 import { TYPE_STRING } from '../../../store/entry.ts'
-import { overwritePlain, replyPlain } from '../../../store/plain-string.ts'
+import { replyPlain, setPlain } from '../../../store/plain-string.ts'
 import { writeString } from '../../../store/strings/string.ts'
 import { arityError, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
@@ -92,7 +92,7 @@ const expiring = { expiryMs: 0 }
 function overwrite(call: Call, value: number, expiryMs: number): void {
   const { bytes, ends, starts } = call.args
   expiring.expiryMs = expiryMs
-  const ref = overwritePlain(
+  const ref = setPlain(
     call.space,
     call.database,
     bytes,
