@@ -313,6 +313,15 @@ export class Keyspace {
     this.#removeStamped(ref, 'command')
   }
 
+  /** Whether the index still has this entry. If so, a removal that follows need not hash its key. */
+  isIndexed(slot: number, hash: number, ref: number): boolean {
+    if (!this.index.has(slot, hash, ref)) return false
+    this.#foundRef = ref
+    this.#foundSlot = slot
+    this.#foundHash = hash
+    return true
+  }
+
   /** Removes an entry to free memory; counted as evicted, otherwise like `remove`. */
   evict(ref: number): void {
     this.#removeStamped(ref, 'evicted')

@@ -1,6 +1,5 @@
 /**
- * Keeps memory usage under maxmemory by evicting entries according to the policy. As in Redis, each round samples a few
- * random entries and keeps the best candidates in a small pool across rounds.
+ * Keeps memory usage under maxmemory by evicting entries according to the policy. candidates.ts chooses them.
  *
  * An eviction is replicated as a delete. In a mesh, only a slot's primary evicts
  * its keys; otherwise the owners would diverge. A node therefore samples all keys it holds and, if another node is the
@@ -8,16 +7,12 @@
  */
 import { ByteWriter } from '../byte-writer.ts'
 import type { EffectLog } from '../effects/effect-log.ts'
-import { hashOf } from '../index/hash-slot.ts'
 import type { Keyspace } from '../keyspace.ts'
-import { idleSeconds, lfuCounter, lfuTouched, lruClock } from './access.ts'
+import { lfuTouched, lruClock } from './access.ts'
+import { Candidates } from './candidates.ts'
 import { SlotSampler } from './slot-sampler.ts'
 
 const EVICTIONS_PER_CALL_MAX = 64
-const SAMPLING_ROUNDS_MAX = 8
-/** The upper bound of `maxmemory-samples`. */
-const SAMPLES_MAX = 64
-const VOLATILE_TRIES = 16
 /** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
 const CEILING_RATIO = 1.25
 /** A full cache stays within this multiple of its limit. Above it, a write evicts local keys instead of waiting for other primaries. */
@@ -31,8 +26,6 @@ const DRAWS_MAX = 16
 const EVICTIONS_PER_REQUEST_MAX = 128
 /** Backoff after finding nothing to evict. */
 const EMPTY_BACKOFF_MS = 100
-/** Batch size when scanning for an entry with an expiry. */
-const VOLATILE_WALK_COUNT = 256
 
 export interface EvictionSettings {
   maxmemoryBytes: number
@@ -63,17 +56,9 @@ export class Eviction {
   readonly #space: Keyspace
   readonly #effects: EffectLog
   readonly #random32: () => number
-  readonly #pool = new EvictionPool()
-  readonly #samples = {
-    slots: new Int32Array(SAMPLES_MAX),
-    refs: new Uint32Array(SAMPLES_MAX),
-    scores: new Float64Array(SAMPLES_MAX),
-  }
-  readonly #allSlots: SlotSampler
-  readonly #volatileSlots: SlotSampler
+  readonly #candidates: Candidates
   /** Samples all keys on this node, regardless of their primary. */
   readonly #heldSlots: SlotSampler
-  readonly #walked: number[] = []
   /** The key of the entry being evicted, whose bytes are freed before the effect is recorded. */
   readonly #evictedKey = new ByteWriter()
   /** Returns a mask of the slots this node is primary for, or null for all slots. */
@@ -87,10 +72,8 @@ export class Eviction {
   #replicaLimitBytes = Number.POSITIVE_INFINITY
   /** Wall time at which to search again after finding nothing to evict. */
   #backoffUntilMs = 0
-  /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
+  /** The policy that `#candidates` was last told of. */
   #policy = ''
-  #criterion = ''
-  #isVolatileOnly = false
 
   constructor(
     space: Keyspace,
@@ -102,13 +85,8 @@ export class Eviction {
     this.#effects = effects
     this.#random32 = random32
     this.#servedSlots = servedSlots
-    this.#allSlots = new SlotSampler((slot) => (this.#isEvictableSlot(slot) ? space.index.countOf(slot) : 0))
-    this.#volatileSlots = new SlotSampler((slot) =>
-      this.#isEvictableSlot(slot) ? space.expiries.perSlot[slot]! : 0,
-    )
-    this.#heldSlots = new SlotSampler((slot) =>
-      this.#isVolatileOnly ? space.expiries.perSlot[slot]! : space.index.countOf(slot),
-    )
+    this.#candidates = new Candidates(space, this.settings, random32, (slot) => this.#isEvictableSlot(slot))
+    this.#heldSlots = new SlotSampler((slot) => this.#candidates.eligibleCountIn(slot))
   }
 
   /** Call after settings changed and once a second: sets the access word that lookups stamp into entries. */
@@ -188,12 +166,12 @@ export class Eviction {
   }
 
   get isVolatileOnly(): boolean {
-    return this.#isVolatileOnly
+    return this.#candidates.isVolatileOnly
   }
 
   /** Whether this node is the primary of a key that it may evict. */
   get canEvict(): boolean {
-    return this.mayEvict && this.#hasCandidates() && this.#drawSlot() !== -1
+    return this.mayEvict && this.#hasCandidates() && this.#candidates.hasAny()
   }
 
   /**
@@ -264,7 +242,7 @@ export class Eviction {
       const slot = this.#heldSlots.draw(this.#random32)
       if (slot === -1) return false
       if (this.#isEvictableSlot(slot)) return this.#evictOne()
-      const bytes = this.#space.entries.bytesOf(this.#sample(slot))
+      const bytes = this.#space.entries.bytesOf(this.#space.index.sample(slot, this.#random32()))
       if (remote.request(slot, Math.min(bytes, excessBytes))) return true
     }
     return this.#evictOne()
@@ -273,21 +251,17 @@ export class Eviction {
   #restrictToSlots(slots: Uint8Array | null): void {
     if (slots === this.#slotMask) return
     this.#slotMask = slots
-    this.#allSlots.invalidate()
-    this.#volatileSlots.invalidate()
+    this.#candidates.onSlotsChanged()
   }
 
-  /** Scores of different policies are not comparable, so the pool is cleared. */
   #applyPolicy(policy: string): void {
     this.#policy = policy
-    this.#criterion = policy.slice(policy.indexOf('-') + 1)
-    this.#isVolatileOnly = policy.startsWith('volatile')
-    this.#pool.clear()
+    this.#candidates.usePolicy(policy)
   }
 
   /** True if there may be entries to evict. Checked first: full memory with nothing to evict must fail writes cheaply. */
   #hasCandidates(): boolean {
-    const counts = this.#isVolatileOnly ? this.#space.expiries.perDatabase : this.#space.keyCount
+    const counts = this.#candidates.isVolatileOnly ? this.#space.expiries.perDatabase : this.#space.keyCount
     for (let database = 0; database < counts.length; database++) if (counts[database] !== 0) return true
     return false
   }
@@ -304,34 +278,10 @@ export class Eviction {
       (nowMs < this.#backoffUntilMs && nowMs >= this.#backoffUntilMs - EMPTY_BACKOFF_MS)
     )
       return false
-    if (this.#criterion === 'random') {
-      const slot = this.#drawSlot()
-      if (slot === -1) return false
-      this.#evict(this.#sample(slot))
-      return true
-    }
-    for (let round = 0; round < SAMPLING_ROUNDS_MAX; round++) {
-      if (!this.#fillPool()) return false
-      const ref = this.#takeBest()
-      if (ref === 0) continue
-      this.#evict(ref)
-      return true
-    }
-    return false
-  }
-
-  /** The best candidate that is still valid, or 0. */
-  #takeBest(): number {
-    const { index, entries } = this.#space
-    const pool = this.#pool
-    while (pool.count > 0) {
-      const at = --pool.count
-      const ref = pool.refs[at]!
-      const slot = pool.slots[at]!
-      if (!this.#isEvictableSlot(slot) || !index.has(slot, pool.hashes[at]!, ref)) continue
-      if (!this.#isVolatileOnly || entries.expiryOf(ref) !== 0) return ref
-    }
-    return 0
+    const ref = this.#candidates.takeBest()
+    if (ref === 0) this.#backoffUntilMs = nowMs + EMPTY_BACKOFF_MS
+    else this.#evict(ref)
+    return ref !== 0
   }
 
   #evict(ref: number): void {
@@ -347,115 +297,6 @@ export class Eviction {
     this.#space.evict(ref)
     this.#effects.remove(database, key.bytes, 0, key.length)
     key.clear()
-  }
-
-  /**
-   * Returns false if there is nothing to evict. A sample misses the CPU cache twice, in the index and at the entry. Each step
-   * therefore runs for all samples before the next, which lets the processor wait for several misses at once.
-   */
-  #fillPool(): boolean {
-    const { entries, secret } = this.#space
-    const { samples } = this.settings
-    const { slots, refs, scores } = this.#samples
-    for (let i = 0; i < samples; i++) {
-      slots[i] = this.#drawSlot()
-      if (slots[i] === -1) return false
-    }
-    for (let i = 0; i < samples; i++) refs[i] = this.#sample(slots[i]!)
-    for (let i = 0; i < samples; i++) scores[i] = this.#scoreOf(refs[i]!)
-    for (let i = 0; i < samples; i++) {
-      const ref = refs[i]!
-      const score = scores[i]!
-      if (!this.#pool.accepts(score)) continue
-      const start = entries.keyStart(ref)
-      const hash = hashOf(secret, entries.keyBuffer(ref), start, start + entries.keyLength(ref))
-      this.#pool.add(slots[i]!, hash, ref, score)
-    }
-    return true
-  }
-
-  /** Higher = evicted sooner. */
-  #scoreOf(ref: number): number {
-    const space = this.#space
-    if (this.#criterion === 'ttl') return -space.entries.expiryOf(ref)
-    const access = space.entries.accessOf(ref)
-    if (this.#criterion === 'lru') return idleSeconds(access, space.accessClock)
-    return 255 - lfuCounter(access, space.nowMs, this.settings.lfuDecayMinutes)
-  }
-
-  /** A slot with entries that may be evicted, each entry with the same chance; -1 if there is none. */
-  #drawSlot(): number {
-    const slot = (this.#isVolatileOnly ? this.#volatileSlots : this.#allSlots).draw(this.#random32)
-    if (slot === -1) this.#backoffUntilMs = this.#space.nowMs + EMPTY_BACKOFF_MS
-    return slot
-  }
-
-  /** A random evictable entry of a slot that has one. */
-  #sample(slot: number): number {
-    const { index, entries } = this.#space
-    if (!this.#isVolatileOnly) return index.sample(slot, this.#random32())
-    for (let tries = 0; tries < VOLATILE_TRIES; tries++) {
-      const ref = index.sample(slot, this.#random32())
-      if (entries.expiryOf(ref) !== 0) return ref
-    }
-    // Few entries in this slot have an expiry. Take the first one after a random hash, wrapping around at the end.
-    for (let from = this.#random32() >>> 0; ;) {
-      this.#walked.length = 0
-      from = index.walk(slot, from, VOLATILE_WALK_COUNT, this.#walked)
-      for (const ref of this.#walked) if (entries.expiryOf(ref) !== 0) return ref
-    }
-  }
-}
-
-const POOL_SIZE = 16
-
-/**
- * The best eviction candidates so far, kept across sampling rounds as in Redis. A candidate is identified by slot, hash
- * and ref, so no key is copied, and is valid while the index holds exactly that pair. An entry that moved drops out: it
- * was either written to, or defragmented and will be sampled again. Does not allocate after construction.
- */
-class EvictionPool {
-  /** The first `count` elements are in use, lowest score first; the highest score is evicted first. */
-  count = 0
-  readonly slots = new Uint16Array(POOL_SIZE)
-  readonly hashes = new Int32Array(POOL_SIZE)
-  readonly refs = new Uint32Array(POOL_SIZE)
-  readonly #scores = new Float64Array(POOL_SIZE)
-
-  /** True if a candidate with this score would be kept. */
-  accepts(score: number): boolean {
-    return this.count < POOL_SIZE || score > this.#scores[0]!
-  }
-
-  /** Inserts a candidate in score order; a full pool drops the one with the lowest score. */
-  add(slot: number, hash: number, ref: number, score: number): void {
-    for (let i = 0; i < this.count; i++) {
-      if (this.refs[i] === ref && this.hashes[i] === hash && this.slots[i] === slot) return
-    }
-    let at = 0
-    while (at < this.count && this.#scores[at]! <= score) at++
-    if (this.count === POOL_SIZE) {
-      at--
-      for (let i = 0; i < at; i++) this.#copy(i + 1, i)
-    } else {
-      for (let i = this.count; i > at; i--) this.#copy(i - 1, i)
-      this.count++
-    }
-    this.slots[at] = slot
-    this.hashes[at] = hash
-    this.refs[at] = ref
-    this.#scores[at] = score
-  }
-
-  clear(): void {
-    this.count = 0
-  }
-
-  #copy(from: number, to: number): void {
-    this.slots[to] = this.slots[from]!
-    this.hashes[to] = this.hashes[from]!
-    this.refs[to] = this.refs[from]!
-    this.#scores[to] = this.#scores[from]!
   }
 }
 

@@ -2,7 +2,7 @@
  * Picks a random hash slot weighted by entry count, so a random entry from that slot is a uniform sample however skewed
  * the key distribution is.
  *
- * A draw selects an entry position, and finds its slot in the prefix sums of the slot counts. A full cache draws six times
+ * A draw selects an entry position, and finds its slot in the prefix sums of the slot counts. A full cache draws two or three times
  * per write, so the search starts from a guide table (Chen and Asau's indexed search) and takes about two steps.
  *
  * The sums are rebuilt after a number of draws that grows with the total. A draw is rejected if the slot has since shrunk

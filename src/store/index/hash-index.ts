@@ -26,6 +26,9 @@ const MERGED_PAIRS_MAX = 1024
 const DIRECTORY = 255
 /** The initial tables are also counted in blocks of 2^BLOCK_BITS, so that a search can skip a block at a time. */
 const BLOCK_BITS = 6
+const HASH_COUNT = 2 ** 32
+
+type PairVisitor = (root: number, hash: number, ref: number) => void
 
 /** Keeps data about the ranges of tables (region.ts) in the index's arena. */
 export interface TableObserver {
@@ -318,6 +321,41 @@ export class HashIndex {
     }
     const base = this.#heads[table * 2]!
     if (base !== 0) this.#regions.each(base, this.#heads[table * 2 + 1]!, visit)
+  }
+
+  /**
+   * Divides the table into `partCount` parts of adjacent buckets, and calls `visit(root, hash, ref)` for the pairs of one. Every
+   * pair is in exactly one part. The visitor must not change this table.
+   */
+  eachInPart(root: number, part: number, partCount: number, visit: PairVisitor): void {
+    const from = part / partCount
+    const to = (part + 1) / partCount
+    const directory = this.findDirectory(root)
+    if (directory === undefined) return this.#eachInShare(root, root, from, to, visit)
+    // A child gets the share of the parts that it has of the hashes.
+    for (
+      let hash = Math.floor(from * HASH_COUNT);
+      hash < to * HASH_COUNT;
+      hash = directory.lastHashOf(hash) + 1
+    ) {
+      const scale = 2 ** directory.depthOf(hash)
+      const offset = Math.floor((hash / HASH_COUNT) * scale)
+      const childFrom = Math.max(from * scale - offset, 0)
+      const childTo = Math.min(to * scale - offset, 1)
+      this.#eachInShare(root, directory.childOf(hash), childFrom, childTo, visit)
+    }
+  }
+
+  /** `from` and `to` are fractions of the table's region. */
+  #eachInShare(root: number, table: number, from: number, to: number, visit: PairVisitor): void {
+    const base = this.#heads[table * 2]!
+    if (base === 0) return
+    const words = this.arena.u32[base >>> SEGMENT_SHIFT]!
+    const start = (base & SEGMENT_MASK) << 2
+    const bucketCount = 1 << this.#heads[table * 2 + 1]!
+    const end = start + 2 * Math.floor(to * bucketCount)
+    for (let at = start + 2 * Math.floor(from * bucketCount); at < end; at += 2)
+      if (words[at] !== 0) visit(root, words[at]! | 0, words[at + 1]!)
   }
 
   /**

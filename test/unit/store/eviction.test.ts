@@ -312,3 +312,17 @@ test('the ceiling is a quarter above maxmemory', () => {
   settings.maxmemoryBytes = 0
   assert.equal(fixture.eviction.isOverCeiling(), false)
 })
+
+test('a candidate that was used after it was sampled is not evicted for its former idle time', () => {
+  const fixture = new Fixture('allkeys-lru', 14)
+  const [oldest, older] = [names('oldest', 500), names('older', 500)]
+  for (const key of oldest) fixture.set(key)
+  fixture.at(START_MS + 60_000)
+  for (const key of older) fixture.set(key)
+  fixture.at(START_MS + 120_000)
+  assert.equal(fixture.squeeze(0.99), true)
+  const used = oldest.filter((key) => fixture.has(key))
+  for (const key of used) fixture.touch(key)
+  assert.equal(fixture.squeeze(0.98), true)
+  assert.equal(fixture.shareLeft(used), 1)
+})

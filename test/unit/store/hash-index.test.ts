@@ -244,6 +244,24 @@ test('sampling returns every pair with about the same probability, in small, lar
   assert.ok(reducedChiSquared(large, prng, 200) < 2.5)
 })
 
+test('every pair is in exactly one part of its table, and the parts are of similar size', () => {
+  const prng = new Prng(10)
+  for (const count of [0, 1, 7, 100, 3000, 14_000]) {
+    const pair = new Pair()
+    for (let ref = 1; ref <= count; ref++) pair.insert(anyHash(prng), ref)
+    for (const partCount of [1, 3, 7, Math.ceil(count / 5) + 1]) {
+      const visited: [ref: number, hash: number][] = []
+      for (let part = 0; part < partCount; part++) {
+        const before = visited.length
+        pair.index.eachInPart(pair.table, part, partCount, (_, hash, ref) => visited.push([ref, hash >>> 0]))
+        assert.ok(visited.length - before <= (1.5 * count) / partCount + 12)
+      }
+      assert.equal(visited.length, count)
+      assert.deepEqual(new Map(visited), pair.model)
+    }
+  }
+})
+
 test('an empty table returns nothing for sample, seek and scan', () => {
   const pair = new Pair()
   assert.equal(pair.index.sample(pair.table, 12345), 0)
