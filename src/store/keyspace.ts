@@ -68,7 +68,7 @@ export class Keyspace {
   onExpired: ((ref: number) => void) | null = null
   /** Null if persistence is disabled. */
   journal: Journal | null = null
-  /** The removed keys; null outside a mesh. */
+  /** The removed keys; null unless a WATCH through another node needs them. */
   tombstones: Tombstones | null = null
   /** Null while no point-in-time snapshot is open. */
   snapshots: SnapshotHooks | null = null

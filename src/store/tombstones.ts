@@ -1,7 +1,7 @@
 /**
  * Records recently removed keys with the version of their removal. The primary needs that to tell whether a missing key was
- * created and removed again since a client of another node watched it (src/mesh/replication/reads/watch-history.ts). A standalone keyspace
- * and a replica have none, and pay just a null check.
+ * created and removed again since a client of another node watched it (src/mesh/replication/reads/watch-history.ts). Until such a WATCH,
+ * a keyspace has none, and pays just a null check.
  *
  * A tombstone is an entry without a value, in a separate arena that does not count toward maxmemory (eviction itself
  * creates tombstones). Tombstones are indexed by slot and hash like keys, and linked from oldest to newest:

@@ -623,7 +623,7 @@ export class MeshReplication {
     }
     if (isUnlogged !== this.#wasUnlogged) {
       this.#wasUnlogged = isUnlogged
-      this.#updateWatchHistory()
+      this.#stopWatchHistoryIfUnused()
       this.#listeners.onRolesChanged(false)
     }
     this.updateCaughtUp()
@@ -669,10 +669,9 @@ export class MeshReplication {
     this.#outOfMemory.isReported = true
   }
 
-  #updateWatchHistory(): void {
+  #stopWatchHistoryIfUnused(): void {
     const isServing = this.#deps.roles.shards.some(({ role }) => role === SERVING)
-    if (isServing && !this.host.isUnlogged) this.watchHistory.start()
-    else this.watchHistory.stop()
+    if (!isServing) this.watchHistory.stop()
   }
 
   // The methods below run during construction, so they use `this` only inside callbacks.
@@ -715,7 +714,7 @@ export class MeshReplication {
       },
       onChanged: (hasPrimaryChanged, haveVotersChanged) => {
         if (hasPrimaryChanged || haveVotersChanged) this.#endLeases()
-        if (!this.host.isUnlogged) this.#updateWatchHistory()
+        if (!this.host.isUnlogged) this.#stopWatchHistoryIfUnused()
         this.primaryLease.update()
         this.#notices.announce()
         this.#listeners.onRolesChanged(hasPrimaryChanged)

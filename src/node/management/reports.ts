@@ -217,7 +217,10 @@ export const OVERVIEW = object({
 })
 
 export const KEY_COPY = object({
-  state: oneOf(['present', 'deleted', 'absent'], 'deleted: removed or expired.'),
+  state: oneOf(
+    ['present', 'deleted', 'absent'],
+    'deleted: removed or expired, and the owner has a tombstone for it.',
+  ),
   type: text('As TYPE returns it.'),
   version: count(),
   term: count(),

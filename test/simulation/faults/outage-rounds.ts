@@ -29,7 +29,7 @@ const REDIAL_MS = 110
 const FAILOVER_MS = 200
 const NODES_MAX = 6
 /** Time by which tombstones are purged under SHORT_RETENTION. */
-const PURGE_MS = 200_000
+const PURGE_MS = 62_000
 
 export class OutageRounds {
   readonly log: string[] = []
@@ -134,8 +134,7 @@ export class OutageRounds {
       this.#logEvent('tombstones grow old')
       this.#hazards.delete(hazard)
       this.#burst()
-      yield 1000
-      yield* this.#until(() => mesh.up.every(({ node }) => !node.space.tombstones?.count), PURGE_MS, 1000)
+      yield PURGE_MS
       // The deletes stay in the WAL until the next snapshot.
       for (const node of mesh.up) node.save()
       yield 300

@@ -101,7 +101,8 @@ test('one node reports for a whole mesh', async (context) => {
     },
   )
 
-  await context.test('a removed key leaves a tombstone at its primary only', async () => {
+  await context.test('after a WATCH, a removed key leaves a tombstone at its primary only', async () => {
+    for (const node of mesh.nodes) await send(node, ['WATCH', '{key:0}missing'], ['UNWATCH'])
     await send(a, ['CONFIG', 'SET', 'tombstones-min-age', '3600'], ['DEL', 'key:0'])
     const { owners, summary } = await agreed(a, 'key:0')
     const counts = owners.map(async ({ name }) => {

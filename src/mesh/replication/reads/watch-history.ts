@@ -6,11 +6,13 @@
  *
  * RULES.
  *   1. A token has the primary's term and its latest version at the time of the WATCH.
- *   2. The primary keeps a tombstone for each removed key. One that is newer than the token aborts the transaction.
+ *   2. From the first such WATCH of a missing key, the primary keeps a tombstone for each removed key. One that is newer than the
+ *      token aborts the transaction. Earlier removals need none, because they are older than every token.
  *   3. When a tombstone is purged or a database is flushed, its slot remembers the version. That aborts it too, because the
  *      watched key may have been among them.
  *   4. A node keeps tombstones only in the slots that it serves, so a new term aborts the watch of a missing key.
  *
+ * The primary then continues for as long as it serves, because it cannot know when the last token is given up.
  * A tombstone has no part in replication: a sync removes whatever the primary does not have.
  */
 
@@ -50,7 +52,7 @@ export class WatchHistory implements DatabaseObserver {
     deps.tombstones.onPurged = (slot, version) => this.#raise(slot, version)
   }
 
-  start(): void {
+  #start(): void {
     const { space, tombstones } = this.#deps
     if (space.tombstones !== null) return
     space.tombstones = tombstones
@@ -91,13 +93,10 @@ export class WatchHistory implements DatabaseObserver {
     space.tombstones?.collect(space.hlc.timeMs(clock.wallMs()) - ageMs, PURGE_BUDGET_US)
   }
 
-  /**
-   * Returns the token for a WATCH of a key that has this version token now.
-   * A single node records removals only once an edge node needs that.
-   */
+  /** Returns the token for a WATCH of a key that has this version token now. */
   extend(versionToken: string, slot: number): string {
     const { hlc, terms } = this.#deps.space
-    this.start()
+    if (!versionToken.startsWith('entry')) this.#start()
     return `${versionToken} ${hlc.last} ${terms[slot]}`
   }
 

@@ -185,7 +185,9 @@ test('repair and tombstone purging continue while versions are a year ahead of a
   const [primary, replica] = ownersOf(mesh, 'lost')
   for (const request of ['SET lost v EX 3600', 'SET expired v PX 50'])
     assert.equal(send(mesh, primary, request), 'OK')
+  assert.equal(send(mesh, replica, 'WATCH {deleted}missing'), 'OK')
   assert.equal(send(mesh, primary, 'DEL deleted'), '1')
+  assert.ok(mesh.up.some(({ mesh }) => mesh.tombstones.count > 0))
   mesh.world.runFor(500)
   mesh.nodes[replica]!.node.space.forget(0, Buffer.from('lost'), 0, 4)
   assert.ok(

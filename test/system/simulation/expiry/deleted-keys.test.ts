@@ -33,7 +33,13 @@ function runUntilRemoved(mesh: DataMesh): void {
   )
 }
 
+/** Makes the key's primary keep tombstones, whether it is node 0 or node 1. */
+function watchSlotOf(mesh: DataMesh, key: string): void {
+  for (const number of [0, 1]) assert.equal(send(mesh, number, `WATCH {${key}}missing`), 'OK')
+}
+
 function runUntilPurged(mesh: DataMesh, ...numbers: readonly number[]): void {
+  mesh.world.runFor(1000 * Number(SHORT_RETENTION['tombstones-min-age']))
   const arePurged = (): boolean => numbers.every((number) => mesh.nodes[number]!.mesh.tombstones.count === 0)
   assert.ok(mesh.world.runUntil(arePurged, 300_000, 1000), 'the tombstones are purged')
 }
@@ -41,6 +47,7 @@ function runUntilPurged(mesh: DataMesh, ...numbers: readonly number[]): void {
 /** Deletes the key while no node has capacity for its tombstone. */
 function deleteAtTombstoneLimit(mesh: DataMesh, key: string): void {
   for (const { mesh: node } of mesh.up) node.tombstones.limits.countMax = 0
+  watchSlotOf(mesh, key)
   assert.equal(send(mesh, 0, `DEL ${key}`), '1')
   mesh.world.runFor(1000)
 }
@@ -56,6 +63,7 @@ test('a frozen node that returns after tombstones are purged resurrects no delet
   setOld(mesh, key, `{${key}}kept`)
   mesh.world.pause(mesh.addresses[2]!)
   runUntilRemoved(mesh)
+  watchSlotOf(mesh, key)
   assert.equal(send(mesh, 0, `DEL ${key}`), '1')
   runUntilPurged(mesh, 0, 1)
   mesh.world.resume(mesh.addresses[2]!)

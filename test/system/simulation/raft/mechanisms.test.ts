@@ -166,8 +166,7 @@ test('without its tombstone, WATCH of a missing key cannot tell which key was de
     scene.call(primary, `SET ${deletedKey} value`, `DEL ${deletedKey}`)
     scene.runFor(isPurged ? 12_000 : 1000)
     assert.equal(scene.statAt(primary, 'mesh_tombstones'), isPurged ? 0 : 1)
-    for (const request of ['MULTI', 'SET result 1']) client.call(request)
-    return client.call('EXEC') === '[+OK]' ? 'committed' : 'aborted'
+    return execAt(client) === '[+OK]' ? 'committed' : 'aborted'
   }
   assert.deepEqual(
     [outcomeOf('{slot}watched', false), outcomeOf('{slot}other', false)],
@@ -184,8 +183,46 @@ for (const removal of ['FLUSHDB', 'SWAPDB 0 1', 'PEXPIRE watched 1']) {
     client.call('WATCH watched')
     scene.call(primary, 'SET watched value', removal)
     scene.runFor(60_000)
-    for (const request of ['MULTI', 'SET result 1']) client.call(request)
-    assert.equal(client.call('EXEC'), '(nil-array)')
+    assert.equal(execAt(client), '(nil-array)')
+  })
+}
+
+function execAt(client: { call(request: string): string }): string {
+  for (const request of ['MULTI', 'SET result 1']) client.call(request)
+  return client.call('EXEC')
+}
+
+test('a primary keeps no tombstones until a missing key is watched through another node', () => {
+  const scene = new Scene()
+  const [primary, replica] = scene.roles
+  const client = scene.connect(replica)
+  scene.call(primary, 'SET existing value')
+  scene.connect(primary).call('WATCH watched')
+  client.call('WATCH existing')
+  scene.call(primary, 'SET watched value', 'DEL watched')
+  assert.equal(scene.statAt(primary, 'mesh_tombstones'), 0)
+  client.call('WATCH watched')
+  scene.runFor(60_000)
+  assert.equal(execAt(client), '[+OK]', 'neither the earlier removal nor a long wait aborts the first WATCH')
+  scene.call(primary, 'DEL existing')
+  assert.equal(scene.statAt(primary, 'mesh_tombstones'), 1)
+})
+
+for (const failovers of [1, 2]) {
+  test(`a later WATCH does not hide a removal that had no tombstone, after ${failovers} failovers`, () => {
+    const scene = new Scene()
+    const [first, second, replica] = scene.roles
+    const [early, late] = [scene.connect(replica), scene.connect(replica)]
+    early.call('WATCH watched')
+    const successors = [second, first].slice(0, failovers)
+    for (const successor of successors) {
+      assert.equal(scene.call(successor, 'CLUSTER FAILOVER'), '+OK')
+      scene.runFor(500)
+    }
+    scene.call(replica, 'SET watched value', 'DEL watched')
+    assert.equal(scene.statAt(successors.at(-1)!, 'mesh_tombstones'), 0)
+    late.call('WATCH watched')
+    assert.deepEqual([execAt(early), execAt(late)], ['(nil-array)', '[+OK]'])
   })
 }
 
@@ -197,8 +234,7 @@ test("a primary that has adopted its predecessor's hash secret finds its tombsto
   const client = scene.connect(replica)
   client.call('WATCH watched')
   scene.call(successor, 'SET watched value', 'DEL watched')
-  for (const request of ['MULTI', 'SET result 1']) client.call(request)
-  assert.equal(client.call('EXEC'), '(nil-array)')
+  assert.equal(execAt(client), '(nil-array)')
 })
 
 test('a replica keeps an expired key, because a PERSIST may be on its way', () => {
