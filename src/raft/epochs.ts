@@ -58,8 +58,9 @@ export function placeholderDescriptor(slots: SlotSet): Descriptor {
  */
 export function successorsOf({ hasWonForcedElection, primary, state }: Shard): Descriptor[] | null {
   if (hasWonForcedElection) return [afterForcedElection(state)]
+  if (primary === null) return null
   const { configuration, descriptor, log, seal } = state
-  if (primary === null || seal === null || seal.kind === 'freeze' || seal.index > log.commitIndex) return null
+  if (seal === null || seal.kind === 'freeze' || seal.index > log.commitIndex) return null
   // A forced election may be replacing the source of a merge, and the commit may be known only from a peer.
   if (!state.hasSurvivingMajority) return null
 

@@ -4,10 +4,10 @@
 import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
-import { comparePositions, type Position } from './log/position.ts'
+import { comparePositions, NO_POSITION, type Position } from './log/position.ts'
 import { RaftLog } from './log/raft-log.ts'
 import { type Member, nodeOf } from './member.ts'
-import type { Append, CatchUp, Check, Sync } from './messages.ts'
+import type { Ack, Append, CatchUp, Check, Reused, Sync } from './messages.ts'
 import type { ShardState } from './shard-state.ts'
 import { SyncReceiver } from './sync/sync-receiver.ts'
 
@@ -22,6 +22,13 @@ export class Follower {
   readonly #state: ShardState
   #sync: SyncReceiver | null = null
   #lastSession = 0
+  readonly #ack: Reused<Ack> = {
+    type: 'ack',
+    sequence: 0,
+    isAccepted: false,
+    position: NO_POSITION,
+    isWhole: false,
+  }
 
   constructor(state: ShardState) {
     this.#state = state
@@ -31,7 +38,7 @@ export class Follower {
     const state = this.#state
     const { host, log } = state
     const { entries, previous, sequence } = append
-    this.workingPrimary = append.isClaim ? from : null
+    this.#setWorkingPrimary(append.isClaim ? from : null)
     const isAccepted = !state.isOverfullLearner && this.#tryAppend(previous, entries)
     this.isApplying = isAccepted
     if (isAccepted) {
@@ -40,15 +47,18 @@ export class Follower {
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
+    const ack = this.#ack
+    ack.sequence = sequence
+    ack.position = log.last
     // A learner without memory is left to a sync, which waits for evictions and is retried with a backoff.
-    const isWhole = state.isWhole && !state.isOverfullLearner
-    state.send(from, {
-      type: 'ack',
-      sequence,
-      isAccepted: isAccepted && isWhole,
-      position: log.last,
-      isWhole,
-    })
+    ack.isWhole = state.isWhole && !state.isOverfullLearner
+    ack.isAccepted = isAccepted && ack.isWhole
+    state.send(from, ack)
+  }
+
+  #setWorkingPrimary(member: Member | null): void {
+    if (member !== this.workingPrimary) this.#state.revision++
+    this.workingPrimary = member
   }
 
   onCheck(from: Member, { keys, position, round }: Check): void {
@@ -68,7 +78,7 @@ export class Follower {
     for (const entry of entries) {
       if (entry.kind === 'batch' && !host.store.applyBatch(entry.bytes, descriptor.slots)) {
         host.counters.entriesNotApplied++
-        state.isWhole = false
+        state.markDamaged()
       }
       state.append(entry)
       // A buffered sync was computed against the copy as it was.
@@ -97,7 +107,7 @@ export class Follower {
 
   /** Called when the member withdraws its claim, and whenever the link to it changes. */
   endClaimOf(member: Member): void {
-    if (this.workingPrimary === member) this.workingPrimary = null
+    if (this.workingPrimary === member) this.#setWorkingPrimary(null)
   }
 
   /** Keeps the copy while the removal could be rolled back, while the shard has only one voter, and for a forced election. */

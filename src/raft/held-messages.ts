@@ -18,7 +18,7 @@
  */
 import type { Disk, Host } from './host.ts'
 import type { Member } from './member.ts'
-import type { Body, ShardMessage } from './messages.ts'
+import { type Body, copyOf, type ShardMessage } from './messages.ts'
 
 interface HeldMessage {
   readonly lsn: number
@@ -47,7 +47,8 @@ export class HeldMessages {
 
   send(to: Member, message: ShardMessage): void {
     if (NEVER_HELD.has(message.body.type)) return this.#host.send(to, message)
-    if (this.#queue.push({ lsn: this.#disk.lsn, to, message }) > HELD_MESSAGES_MAX) this.#queue.shift()
+    const held = { lsn: this.#disk.lsn, to, message: copyOf(message) }
+    if (this.#queue.push(held) > HELD_MESSAGES_MAX) this.#queue.shift()
     this.release()
   }
 

@@ -92,6 +92,6 @@ export interface Host {
   linkedMember(nodeId: NodeId): Member | undefined
   /** Whether `linkedMember` returns this member for its node. */
   isLinked(member: Member): boolean
-  /** Drops the message unless `to` is a linked member. */
+  /** Drops the message unless `to` is a linked member. The message is valid only during the call (messages.ts). */
   send(to: Member, message: Message): void
 }

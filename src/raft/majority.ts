@@ -21,15 +21,21 @@ export function hasMajority<Voter>(voters: readonly Voter[], counts: (voter: Vot
   return majorityMargin(voters, counts) >= 0
 }
 
-/** The highest value that a majority of the voters has reached. */
+/** Scratch space for `reachedByMajority`, which runs for every ack. */
+const descending: number[] = []
+
+/** The highest value that a majority of the voters has reached. `reachedBy` must not call this function. */
 export function reachedByMajority<Voter>(
   voters: readonly Voter[],
   reachedBy: (voter: Voter) => number,
 ): number {
-  let highest = Number.NEGATIVE_INFINITY
-  for (const candidate of voters) {
-    const value = reachedBy(candidate)
-    if (value > highest && hasMajority(voters, (voter) => reachedBy(voter) >= value)) highest = value
+  if (voters.length === 0) return Number.NEGATIVE_INFINITY
+  // An insertion sort, because `sort` allocates.
+  for (let count = 0; count < voters.length; count++) {
+    const value = reachedBy(voters[count]!)
+    let at = count
+    for (; at > 0 && descending[at - 1]! < value; at--) descending[at] = descending[at - 1]!
+    descending[at] = value
   }
-  return highest
+  return descending[majorityOf(voters.length) - 1]!
 }

@@ -1,6 +1,9 @@
 /**
  * The messages of Raft. They may be lost, delayed, duplicated or reordered without harm to safety. Progress
  * assumes what a TCP link provides: a loss is followed, at both ends, by the end of the link.
+ *
+ * Every write takes an append and an ack, so both the sender and the decoder reuse their objects. A `ShardMessage` is therefore valid
+ * only during the call that it is passed to. Whoever needs it for longer calls `copyOf`.
  */
 import type { Configuration, Descriptor, ForcedElection, ShardId } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
@@ -216,3 +219,18 @@ export interface ChangedDescriptorsMessage {
 }
 
 export type Message = ShardMessage | DescriptorsMessage | ChangedDescriptorsMessage
+
+/** A message that its owner changes for each use. */
+export type Reused<Content> = { -readonly [Name in keyof Content]: Content[Name] }
+
+/** Returns a message that stays valid. It shares the entries, which are valid until their log trims them. */
+export function copyOf({ body, header }: ShardMessage): ShardMessage {
+  return {
+    type: 'shard',
+    header: { ...header },
+    body:
+      body.type === 'append'
+        ? { ...body, previous: { ...body.previous }, entries: [...body.entries] }
+        : { ...body },
+  }
+}

@@ -8,10 +8,10 @@ import { Backoff } from './backoff.ts'
 import { type Configuration, compareStamps, type Descriptor, type ShardId } from './descriptor.ts'
 import type { Host } from './host.ts'
 import type { Entry, Seal } from './log/entry.ts'
-import { comparePositions, laterPosition, type Position } from './log/position.ts'
+import { comparePositions, type Position } from './log/position.ts'
 import type { RaftLog } from './log/raft-log.ts'
 import type { Member, NodeId } from './member.ts'
-import type { Body, ShardMessage } from './messages.ts'
+import type { Body, Header, Reused, ShardMessage } from './messages.ts'
 import { hasQuorum } from './quorum.ts'
 import type { MovePacing } from './sync/move-pacing.ts'
 
@@ -33,10 +33,14 @@ export interface Copy {
   readonly isWhole: boolean
 }
 
+const NO_BODY: Body = { type: 'outdated' }
+
 export class ShardState implements Copy {
   readonly host: Host
   readonly table: TablePorts
   descriptor: Descriptor
+  /** That of the descriptor. */
+  configuration: Configuration
   term: number
   votedFor: Member | null = null
   log: RaftLog
@@ -47,23 +51,31 @@ export class ShardState implements Copy {
   provisionalUntilMs = Number.NEGATIVE_INFINITY
   /** A failed transfer ends the term, so this must outlive the primary. */
   readonly transferBackoff = new Backoff(TIMINGS.voluntaryBackoffMs, TIMINGS.voluntaryBackoffMsMax)
+  /**
+   * Increases when anything changes that the routing of requests depends on, unless a tick or a link has changed it. The appends, acks
+   * and commits of ordinary writes do not. The node decides its role in the shard again only then (roles/shard-route.ts).
+   */
+  revision = 0
+  readonly #message: { readonly type: 'shard'; readonly header: Reused<Header>; body: Body }
 
   constructor(host: Host, table: TablePorts, descriptor: Descriptor, { isWhole, log }: Copy) {
     this.host = host
     this.table = table
     this.descriptor = descriptor
+    this.configuration = descriptor.configuration
     this.term = descriptor.configuration.term
     this.log = log
     this.isWhole = isWhole
     this.commit = log.positionAt(log.commitIndex)
+    const { commit, configuration, term } = this
+    const header = { shardId: descriptor.id, term, configuration, commit }
+    this.#message = { type: 'shard', header, body: NO_BODY }
   }
 
-  get configuration(): Configuration {
-    return this.descriptor.configuration
-  }
-
+  /** A log outlives a forced election, but its seal applies only to the shard that appended it. */
   get seal(): Seal | null {
-    return this.log.sealOf(this.descriptor.id)
+    const { seal } = this.log
+    return seal?.shardId === this.descriptor.id ? seal : null
   }
 
   get isVoter(): boolean {
@@ -111,12 +123,20 @@ export class ShardState implements Copy {
   append(entry: Entry): void {
     this.host.disk?.writeEntry(this.descriptor.id, entry)
     this.log.append(entry)
+    if (entry.kind !== 'batch') this.revision++
+  }
+
+  /** The store is no longer the result of the log, so this copy needs a sync. */
+  markDamaged(): void {
+    this.isWhole = false
+    this.revision++
   }
 
   enterTerm(term: number): void {
     if (term <= this.term) assertionFailed('The term must increase.', { term, previous: this.term })
     this.term = term
     this.votedFor = null
+    this.revision++
   }
 
   setConfiguration(configuration: Configuration): void {
@@ -124,19 +144,26 @@ export class ShardState implements Copy {
     if (compareStamps(configuration, this.configuration) <= 0 || term > this.term)
       assertionFailed('A configuration must be newer, and not from a future term.', { term, version })
     this.descriptor = { ...this.descriptor, configuration }
+    this.configuration = configuration
+    this.revision++
   }
 
   learnCommit(position: Position): void {
-    this.commit = laterPosition(this.commit, position)
-    if (this.isWhole && this.log.contains(position)) this.log.commitThrough(position.index)
+    const { log } = this
+    const { index, term } = position
+    if (comparePositions(position, this.commit) > 0) this.commit = { term, index }
+    if (index > log.commitIndex && this.isWhole && log.contains(position)) log.commitThrough(index)
   }
 
   send(to: Member, body: Body): void {
-    const { commit, configuration, term } = this
-    this.table.send(to, {
-      type: 'shard',
-      header: { shardId: this.descriptor.id, term, configuration, commit },
-      body,
-    })
+    const message = this.#message
+    const { header } = message
+    header.term = this.term
+    header.configuration = this.configuration
+    header.commit = this.commit
+    message.body = body
+    this.table.send(to, message)
+    // The body of a sync can be large.
+    message.body = NO_BODY
   }
 }

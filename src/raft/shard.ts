@@ -180,6 +180,7 @@ export class Shard {
   stepDown(): void {
     this.primary?.stop()
     this.primary = null
+    this.state.revision++
     this.#cancelElection()
   }
 

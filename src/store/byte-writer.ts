@@ -52,17 +52,18 @@ export class ByteWriter {
   }
   /** Ensures capacity for `count` more bytes. The caller writes them and advances `length`. */
   reserve(count: number): void {
-    if (this.length + count > this.bytes.length)
-      this.#switchBuffer(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
+    if (this.length + count > this.bytes.length) this.#grow(count)
   }
   /** Adds `count` bytes for a fixed layout, which the caller writes through `view`. Returns their position. */
   extend(count: number): number {
-    this.reserve(count)
-    this.length += count
-    return this.length - count
+    const at = this.length
+    if (at + count > this.bytes.length) this.#grow(count)
+    this.length = at + count
+    return at
   }
   raw(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start
+    if (length === 0) return
     this.reserve(length)
     copyBytes(bytes, start, end, this.bytes, this.length)
     this.length += length
@@ -100,7 +101,7 @@ export class ByteWriter {
   clear(): void {
     const { length } = this.bytes
     const wasShort = this.length > 0 && this.length < length * UTILIZATION_MIN
-    if (wasShort || length > KEPT_BYTES_MAX) this.release()
+    if (this.bytes !== this.#smallBuffer && (wasShort || length > KEPT_BYTES_MAX)) this.release()
     else this.length = 0
   }
   /**
@@ -121,6 +122,10 @@ export class ByteWriter {
   }
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(0, this.length))
+  }
+
+  #grow(count: number): void {
+    this.#switchBuffer(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
   }
 
   #switchBuffer(bytes: Buffer): void {
@@ -162,38 +167,29 @@ export class ByteReader {
     return this.position >= this.end
   }
   u8(): number {
-    return this.#has(1) ? this.bytes[this.position++]! : 0
+    return this.skip(1) ? this.bytes[this.position - 1]! : 0
   }
   u16(): number {
-    if (!this.#has(2)) return 0
-    this.position += 2
-    return this.view.getUint16(this.position - 2, true)
+    return this.skip(2) ? this.view.getUint16(this.position - 2, true) : 0
   }
   u32(): number {
-    if (!this.#has(4)) return 0
-    this.position += 4
-    return this.view.getUint32(this.position - 4, true)
+    return this.skip(4) ? this.view.getUint32(this.position - 4, true) : 0
   }
   f64(): number {
-    if (!this.#has(8)) return 0
-    this.position += 8
-    return this.view.getFloat64(this.position - 8, true)
+    return this.skip(8) ? this.view.getFloat64(this.position - 8, true) : 0
   }
   /** Skips `count` bytes; false if there are fewer. */
   skip(count: number): boolean {
-    if (!this.#has(count)) return false
-    this.position += count
-    return true
+    const hasEnough = this.position + count <= this.end
+    this.position = hasEnough ? this.position + count : this.end
+    if (!hasEnough) this.isBroken = true
+    return hasEnough
   }
   /** Reads a length-prefixed byte string into `start`..`stop`. */
   sized(): void {
     const length = this.u32()
-    if (!this.#has(length)) {
-      this.start = this.stop = this.end
-      return
-    }
-    this.start = this.position
-    this.position += length
+    const { position } = this
+    this.start = this.skip(length) ? position : this.end
     this.stop = this.position
   }
   /** True if `count` length-prefixed byte strings follow; they stay unread. */
@@ -202,12 +198,5 @@ export class ByteReader {
     for (let i = 0; i < count && !this.isBroken; i++) this.sized()
     if (!this.isBroken) this.position = first
     return !this.isBroken
-  }
-
-  #has(count: number): boolean {
-    if (this.position + count <= this.end) return true
-    this.isBroken = true
-    this.position = this.end
-    return false
   }
 }

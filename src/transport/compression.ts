@@ -12,11 +12,7 @@ import { headerLengthBytes } from './frame.ts'
 import type { VerbSpec } from './verbs.ts'
 
 /** Calls `onValue` for the values in a body, in order. May skip values, but must never report two as one. */
-export type FindValues = (
-  body: Buffer,
-  onValue: (start: number, end: number) => void,
-  fields: readonly unknown[],
-) => void
+export type FindValues = (body: Buffer, onValue: (start: number, end: number) => void) => void
 
 /** The functions of node:zlib that are needed. */
 export interface Zlib {
@@ -61,7 +57,6 @@ export function compressFrame(
   body: Buffer,
   findValues: FindValues,
   zlib: Zlib,
-  fields: readonly unknown[] = [],
 ): Buffer | undefined {
   const chunks: Uint8Array[] = []
   let plainAt = 0
@@ -82,7 +77,7 @@ export function compressFrame(
     chunks.push(u32(length), u32(compressed.length), compressed)
     plainAt = end
   }
-  findValues(body, onValue, fields)
+  findValues(body, onValue)
   if (chunks.length === 0) return undefined
   addPlain(body.length)
   return Buffer.concat(chunks)

@@ -9,8 +9,7 @@
 
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
-import { copyBytes, type SlabPool, slabBytes, takeLarge, viewOf } from '../../resp/index.ts'
-import { dropFirst } from '../runtime/scheduling/reused-lists.ts'
+import { slabBytes } from '../../resp/index.ts'
 import { Breaker } from './circuit-breaker.ts'
 import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
 import { Distance } from './distance.ts'
@@ -21,15 +20,14 @@ import {
   prefixBytes,
   slowestBytesPerMs,
   writeFixed,
-  writeLengths,
 } from './frame.ts'
 import type { FlushableLink, LinkContext, PreambleLink } from './link-context.ts'
+import { Output } from './link-output.ts'
 import { type Callback, EMPTY_BODY, type FailReason, type LinkLimits } from './link-ports.ts'
 import { detailLengthMax } from './link-verbs.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
 import { SequenceMap } from './sequence-map.ts'
 import { isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
-import type { Wire } from './wires.ts'
 
 /** Added to the size of every request, however short, when limits are checked. */
 const overheadBytes = 64
@@ -59,6 +57,12 @@ export class Exchange {
   readonly distance = new Distance()
   /** Whether new frames may be queued. */
   isAccepting: boolean
+  /**
+   * Set while the link handles a chunk of input. What it queues meanwhile, such as an ack, is written right after the chunk. More
+   * input cannot arrive in this event loop iteration, so waiting for its end would only add latency.
+   */
+  isReading = false
+  #hasAnswer = false
   readonly #link: FlushableLink & PreambleLink
   /**
    * True if this node has only the restricted credential of an edge node. Sending a verb that it does not permit
@@ -154,7 +158,7 @@ export class Exchange {
     this.putFailure(correlation, mayHaveExecuted ? 'unanswered' : 'refused', detail)
   }
 
-  /** Queues a frame, exempt from all limits. */
+  /** Queues a frame, exempt from all limits. Returns its serial number, or 0 if it was compressed. */
   put(
     verb: VerbSpec,
     correlation: number,
@@ -164,21 +168,21 @@ export class Exchange {
     end: number,
     findValues = this.compression?.inFrames.get(verb),
     waitsForDisk = verb.waitsForDisk,
-  ): void {
-    this.context.preamble?.beforeFrame(this.#link)
+  ): number {
     const { counters, gate, headers } = this.context
-    if (this.context.fencingTokenSerial !== this.#sentTokenSerial) this.sendFencingToken()
+    this.#sendPreamble()
     if (verb.number > linkVerbNumberMax && verb.isRoutine !== true) counters.workFrames++
     const mayCompress = findValues !== undefined && end - start >= VALUE_BYTES_MIN
     const fixedBytes = mayCompress ? 0 : fixedBytesOf(fields)
     const header = fixedBytes === 0 ? headers.encode(verb.number, correlation, fields) : undefined
     const headerBytes = header?.length ?? fixedBytes
     const compressed = mayCompress
-      ? compressFrame(header!, body.subarray(start, end), findValues, this.compression!.zlib, fields)
+      ? compressFrame(header!, body.subarray(start, end), findValues, this.compression!.zlib)
       : undefined
     if (compressed !== undefined) {
       counters.bytesSaved += headerBytes + end - start - compressed.length
-      return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length, undefined, waitsForDisk)
+      this.put(verbs.compressed, 0, [], compressed, 0, compressed.length, undefined, waitsForDisk)
+      return 0
     }
     const lsn = gate === null ? 0 : gate.lsnFor(waitsForDisk === true)
     const chunk = this.output.append(headerBytes, body, start, end, lsn)
@@ -188,6 +192,29 @@ export class Exchange {
     counters.framesOut++
     counters.bytesOut += prefixBytes + headerBytes + end - start
     this.scheduleFlush()
+    return chunk.lastSerial
+  }
+
+  /**
+   * Changes the body of a queued frame: its first `headBytes` become those of `body`, and the bytes of `body` from `tailStart` to `end`
+   * are added to it. Returns false, and leaves it as it is, if the frame has left, is not the last one, or has no room to grow.
+   */
+  tryAmend(serial: number, body: Buffer, headBytes: number, tailStart: number, end: number): boolean {
+    const { counters, gate } = this.context
+    if (this.compression !== undefined && end - tailStart >= VALUE_BYTES_MIN) return false
+    this.#sendPreamble()
+    const lsn = gate === null ? 0 : gate.lsnFor(false)
+    if (!this.output.tryAmend(serial, body, headBytes, tailStart, end, lsn)) return false
+    counters.workFrames++
+    counters.bytesOut += end - tailStart
+    this.scheduleFlush()
+    return true
+  }
+
+  /** Queues what the peer must know before it reads anything new. */
+  #sendPreamble(): void {
+    this.context.preamble?.beforeFrame(this.#link)
+    if (this.context.fencingTokenSerial !== this.#sentTokenSerial) this.sendFencingToken()
   }
 
   sendFencingToken(): void {
@@ -199,8 +226,19 @@ export class Exchange {
   /** Schedules the link for the next flush, unless its output may be delayed to batch more frames. */
   scheduleFlush(): void {
     if (this.#isFlushScheduled || (this.context.isFlushDelayed && this.output.queuedBytes < slabBytes)) return
+    if (this.isReading) {
+      this.#hasAnswer = true
+      return
+    }
     this.#isFlushScheduled = true
     this.context.onOutput(this.#link)
+  }
+
+  /** Returns true if the link must write its output now. */
+  endRead(): boolean {
+    const hasAnswer = this.#hasAnswer
+    this.isReading = this.#hasAnswer = false
+    return hasAnswer
   }
 
   onFlush(): void {
@@ -345,167 +383,4 @@ export class Exchange {
 function requireShape(verb: VerbSpec, fields: readonly unknown[], isRequest: boolean): void {
   if (fields.length !== verb.fields.length || (verb.reply !== undefined) !== isRequest)
     throw new Error(`wrong fields for verb ${verb.name}`)
-}
-
-interface OutputChunk {
-  bytes: Buffer
-  view: DataView
-  length: number
-  framesCount: number
-  /** The chunk is not sent until the WAL is synced up to this LSN. */
-  lsn: number
-}
-
-/**
- * A link's queue of unsent frames.
- *
- * Frames queued between flushes are packed into a slab and sent in one write; a large frame gets its own buffer. A
- * chunk (the bytes of one write) always contains whole frames. After a write returns false, nothing more is written
- * until the socket drains.
- */
-class Output {
-  /** Unsent bytes, including those of a write that has not drained. */
-  queuedBytes: number
-  readonly #context: LinkContext
-  readonly #slabs: SlabPool
-  /** Oldest first; the last one may still grow. */
-  #chunks: OutputChunk[]
-  /** True while the socket holds the first chunk and has not drained. */
-  #isBlocked: boolean
-
-  constructor(context: LinkContext) {
-    this.queuedBytes = 0
-    this.#context = context
-    this.#slabs = context.slabs
-    this.#chunks = []
-    this.#isBlocked = false
-  }
-
-  get isEmpty(): boolean {
-    return this.queuedBytes === 0
-  }
-
-  get isBlocked(): boolean {
-    return this.#isBlocked
-  }
-
-  /** Memory allocated for the queue. */
-  get allocatedBytes(): number {
-    let total = 0
-    for (const chunk of this.#chunks) total += chunk.bytes.length
-    return total
-  }
-
-  get framesCount(): number {
-    let total = 0
-    for (const chunk of this.#chunks) total += chunk.framesCount
-    return total
-  }
-
-  /** Copies the frame to the end of the returned chunk. The caller fills in the header. */
-  append(headerBytes: number, body: Uint8Array, start: number, end: number, lsn: number): OutputChunk {
-    const bytes = prefixBytes + headerBytes + end - start
-    const chunk = lsn === 0 ? this.#chunkFor(bytes) : this.#gatedChunkFor(bytes, lsn)
-    const bodyAt = writeLengths(chunk.view, chunk.length, headerBytes, end - start) + headerBytes
-    copyBytes(body, start, end, chunk.bytes, bodyAt)
-    chunk.length += bytes
-    chunk.framesCount++
-    this.queuedBytes += bytes
-    return chunk
-  }
-
-  /**
-   * Writes a handshake frame ahead of the queue, which is held until the handshake completes. Takes ownership of
-   * `frame`.
-   */
-  writeFirst(wire: Wire, frame: Buffer): void {
-    this.queuedBytes += frame.length
-    this.#chunks.unshift({
-      bytes: frame,
-      view: viewOf(frame),
-      length: frame.length,
-      framesCount: 0,
-      lsn: 0,
-    })
-    if (wire.write(frame)) this.#finish(this.#chunks.shift()!)
-    else this.#isBlocked = true
-  }
-
-  /** Returns false if frames are waiting for a WAL sync. */
-  flush(wire: Wire): boolean {
-    let written = 0
-    while (written < this.#chunks.length && !this.#isBlocked) {
-      const chunk = this.#chunks[written]!
-      if (chunk.lsn !== 0 && chunk.lsn > this.#context.gate!.synced) break
-      const { bytes, length } = chunk
-      if (wire.write(length === bytes.length ? bytes : bytes.subarray(0, length))) {
-        this.#finish(chunk)
-        written++
-      } else {
-        this.#isBlocked = true
-      }
-    }
-    dropFirst(this.#chunks, written)
-    return this.#isBlocked || this.#chunks.length === 0
-  }
-
-  /** Call when the socket has released the first chunk. Returns its length in bytes. */
-  onDrain(): number {
-    if (!this.#isBlocked) return 0
-    this.#isBlocked = false
-    const chunk = this.#chunks.shift()!
-    this.#finish(chunk)
-    return chunk.length
-  }
-
-  /** Moves the chunks that `other` has not started writing to the end of this queue. */
-  takeFrom(other: Output): void {
-    const unsent = other.#chunks.splice(other.#isBlocked ? 1 : 0)
-    for (const chunk of unsent) {
-      this.#chunks.push(chunk)
-      this.queuedBytes += chunk.length
-      other.queuedBytes -= chunk.length
-    }
-  }
-
-  /**
-   * Clears the queue and returns the number of unsent frames. The socket may still reference their buffers, so they are
-   * not reused.
-   */
-  drop(): number {
-    const count = this.framesCount
-    this.#chunks = []
-    this.queuedBytes = 0
-    this.#isBlocked = false
-    return count
-  }
-
-  /** Starts a new chunk if this frame would make earlier ones wait for an additional sync. */
-  #gatedChunkFor(bytes: number, lsn: number): OutputChunk {
-    const { synced, syncing } = this.#context.gate!
-    const lastLsn = this.#chunks.at(-1)?.lsn ?? 0
-    const needsOwnChunk = lsn > synced && lsn > lastLsn && lastLsn <= syncing
-    const chunk = needsOwnChunk ? this.#newChunk(bytes) : this.#chunkFor(bytes)
-    chunk.lsn = Math.max(chunk.lsn, lsn)
-    return chunk
-  }
-
-  #chunkFor(bytes: number): OutputChunk {
-    const last = this.#chunks.length === 0 ? undefined : this.#chunks[this.#chunks.length - 1]
-    const isBeingWritten = this.#isBlocked && this.#chunks.length === 1
-    if (last !== undefined && !isBeingWritten && last.bytes.length - last.length >= bytes) return last
-    return this.#newChunk(bytes)
-  }
-
-  #newChunk(bytes: number): OutputChunk {
-    const buffer = bytes <= slabBytes ? this.#slabs.take() : takeLarge(bytes)
-    const chunk: OutputChunk = { bytes: buffer, view: viewOf(buffer), length: 0, framesCount: 0, lsn: 0 }
-    this.#chunks.push(chunk)
-    return chunk
-  }
-
-  #finish(chunk: OutputChunk): void {
-    this.queuedBytes -= chunk.length
-    this.#slabs.release(chunk.bytes)
-  }
 }

@@ -222,7 +222,7 @@ export class HeaderCodec {
    * Returns the fields, with binary values copied, or undefined if the header is malformed. `view` must cover the same
    * memory as `bytes`.
    */
-  decode(bytes: Uint8Array, view: DataView, start: number, end: number): unknown[] | undefined {
+  decode(bytes: Uint8Array, view: DataView, start: number, end: number): readonly unknown[] | undefined {
     if (end - start < fixedBytes) return undefined
     this.verb = view.getUint8(start)
     this.correlation = view.getUint32(start + 1)
@@ -230,6 +230,7 @@ export class HeaderCodec {
     if (count === PACKED) return this.#unpack(bytes, start + fixedBytes, end)
     if (count > fixedFieldsMax || end - start !== fixedBytes + 8 * count) return undefined
     const flags = view.getUint8(start + 6)
+    if (count === 0) return FIELD_TEMPLATES[0]
     const fields = FIELD_TEMPLATES[count]!.slice()
     for (let i = 0; i < count; i++) {
       const number = view.getFloat64(start + fixedBytes + 8 * i)

@@ -3,7 +3,7 @@
  *
  * Links with output, and failed requests, are queued here until the end of the current batch of work. `flush` then
  * delivers the failures (so callbacks never run synchronously) and writes each link's output in one go. `wake` asks the
- * owner to schedule that flush.
+ * owner to schedule that flush. Only a link's answer to its own input does not wait for it (`Exchange.isReading`).
  */
 import { Buffer } from 'node:buffer'
 import { SlabPool } from '../../resp/index.ts'
@@ -103,6 +103,8 @@ export class LinkContext {
    * is passed to `onOutput`.
    */
   isFlushDelayed: boolean
+  /** Numbers the frames that the links queue. */
+  frameSerial = 0
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */

@@ -106,7 +106,7 @@ export const EMPTY_BODY: Buffer = Buffer.alloc(0)
 
 /** The deadline of a request that waits until its link closes. */
 export const NO_DEADLINE = Number.POSITIVE_INFINITY
-const noFields: Fields = []
+export const NO_FIELDS = [] as const
 
 /** Identifies an incoming request. `replyType` is never set; it lets the compiler check the fields of the reply. */
 export type Correlation<Reply extends Fields> = number & { readonly replyType?: Reply }
@@ -141,7 +141,9 @@ export class IncomingFrame {
   }
 
   clear(): void {
-    this.set(0, noFields, EMPTY_BODY, 0, 0)
+    this.fields = NO_FIELDS
+    this.bytes = EMPTY_BODY
+    this.correlation = this.start = this.end = 0
   }
 }
 

@@ -267,8 +267,19 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.send(verb, fields, body, start, end)
   }
 
-  forceSend<Spec extends VerbSpec>(verb: Spec, fields: FieldsOf<Spec>, body: Buffer, length: number): void {
-    this.#exchange.put(verb, 0, fields, body, 0, length)
+  /** Returns the number by which `tryAmend` finds the frame. */
+  forceSend<Spec extends VerbSpec>(verb: Spec, fields: FieldsOf<Spec>, body: Buffer, length: number): number {
+    return this.#exchange.put(verb, 0, fields, body, 0, length)
+  }
+
+  /** See `Exchange.tryAmend`. */
+  tryAmend(serial: number, body: Buffer, headBytes: number, tailStart: number, end: number): boolean {
+    return this.#exchange.tryAmend(serial, body, headBytes, tailStart, end)
+  }
+
+  /** Sends the frames whose flush was delayed. */
+  scheduleFlush(): void {
+    this.#exchange.scheduleFlush()
   }
 
   sendFencingToken(): void {
@@ -452,7 +463,9 @@ export class Link implements ReceivingLink, WireEvents {
       return this.#refuse('secret', 'It started TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
     try {
+      this.#exchange.isReading = true
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
+      if (this.#exchange.endRead()) this.#write()
       if (this.peer.isEdge && this.isUp) this.context.edgeInput.update(this, this.#reader.pendingBytes)
     } catch (error) {
       // Report the fault before closing flushes the output: if the owner stops the node, nothing more may be sent.
@@ -591,7 +604,7 @@ export class Link implements ReceivingLink, WireEvents {
   #write(): void {
     if (this.state !== 'up' || this.#isCorked) return
     if (!this.#exchange.output.flush(this.#wire!)) this.context.gated.add(this)
-    this.#closeIfDone()
+    if (this.gracefulClose.isGoodbyeSent) this.#closeIfDone()
   }
 
   #checkKey(nowMs: number): void {

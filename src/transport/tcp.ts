@@ -71,8 +71,12 @@ class TcpWire implements Wire {
   }
 
   write(bytes: Buffer): boolean {
+    return this.writePrefix(bytes, bytes.length)
+  }
+
+  writePrefix(bytes: Buffer, length: number): boolean {
     if (this.#isClosed) return false
-    this.#writer.write(bytes, 0, bytes.length)
+    this.#writer.write(bytes, 0, length)
     return this.#writer.queuedBytes === 0 && !this.#socket.destroyed
   }
 

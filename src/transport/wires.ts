@@ -23,6 +23,8 @@ export interface Wire {
    * not write until `onDrain`.
    */
   write(bytes: Buffer): boolean
+  /** Like `write`, for the first `length` bytes. It saves the caller a slice for each write. */
+  writePrefix?(bytes: Buffer, length: number): boolean
   /** Allows earlier writes a short time to flush. `onClosed` follows. */
   close(): void
   /** Stops reading until `resume`, applying backpressure to the sender. */

@@ -24,7 +24,6 @@ import { FIRST_EPOCH } from '../placement/epoch.ts'
 import { GrantedLeases } from './leases/granted-leases.ts'
 import { HeldLeases } from './leases/held-leases.ts'
 import { LocalCopies } from './local-copies.ts'
-import type { Envelope } from './members/member-links.ts'
 import { ModeSwitch } from './members/mode-switch.ts'
 import type { PeerPort } from './peer-port.ts'
 import { PrimaryLease } from './reads/primary-lease.ts'
@@ -40,6 +39,7 @@ import { Scrubber } from './scrub/scrubber.ts'
 import { type HostListeners, ShardHost, type ShardHostDeps, type StepScope } from './shard-host.ts'
 import { LogSpans } from './tracing/log-spans.ts'
 import { SyncSpans } from './tracing/sync-spans.ts'
+import type { Envelope } from './wire/envelope.ts'
 import type { LogWriter } from './writes/log-writer.ts'
 import { LoggedReceipts } from './writes/logged-receipts.ts'
 import { PrimaryExpiry } from './writes/primary-expiry.ts'
@@ -47,6 +47,7 @@ import { ReplicationOffsets } from './writes/replication-offsets.ts'
 import { ShardRollback } from './writes/script-rollback.ts'
 
 export interface ReplicationDeps extends ShardHostDeps, WatchHistoryDeps {
+  readonly checksDerivedState: boolean
   readonly pauses: PauseDetector
   readonly peers: PeerPort
   /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
@@ -119,7 +120,7 @@ export class MeshReplication {
   #partnerIds: ReadonlySet<string> = new Set()
 
   constructor(deps: ReplicationDeps, listeners: ReplicationListeners) {
-    const { clock, handlers, members, node, pauses, peers, pool } = deps
+    const { checksDerivedState, clock, handlers, members, node, pauses, peers, pool } = deps
     const { roles, selfId, space, tombstones, wake } = deps
     this.#deps = deps
     this.#listeners = listeners
@@ -135,7 +136,7 @@ export class MeshReplication {
       onNotice: () => this.#roleTracker.update('all'),
     }))
     this.#roleTracker = new RoleTracker(
-      { clock, members, pool, roles, selfId, wake, host, notices },
+      { checksDerivedState, clock, members, pool, roles, selfId, wake, host, notices },
       this.#roleListeners(),
     )
     this.localCopies = new LocalCopies({ members, roles, selfId, shards })
@@ -452,7 +453,7 @@ export class MeshReplication {
   /** Sends the acknowledgment that this replica is holding back, if any. */
   acknowledge(primaryId: string): void {
     this.host.releaseAcks()
-    this.host.outbox.sendAck(primaryId)
+    this.host.outbox.expedite(primaryId)
   }
 
   /** Called when the mesh-wide settings name a new preferred primary. */
@@ -612,7 +613,7 @@ export class MeshReplication {
 
   #afterStep(scope: StepScope): void {
     const { counters, isUnlogged, shards } = this.host
-    this.#roleTracker.update(scope)
+    const mayHaveChanged = this.#roleTracker.update(scope)
     this.#tracer?.afterStep()
     this.#syncSpans?.afterStep(shards.followers)
     if (shards.all !== this.#shards) this.#onNewShards(shards.all)
@@ -626,7 +627,7 @@ export class MeshReplication {
       this.#stopWatchHistoryIfUnused()
       this.#listeners.onRolesChanged(false)
     }
-    this.updateCaughtUp()
+    if (mayHaveChanged || !this.#wasCaughtUp || !this.#deps.members.hasCaughtUp) this.updateCaughtUp()
   }
 
   /**

@@ -38,12 +38,13 @@ import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { MeshMembers } from '../membership/members.ts'
 import { MemberDirectory } from './members/member-directory.ts'
 import { type KnownIdentities, MemberIdentities } from './members/member-identities.ts'
-import { type Envelope, type LinkedMember, MemberLinks } from './members/member-links.ts'
+import { type LinkedMember, MemberLinks } from './members/member-links.ts'
 import { MemoryLimits } from './members/memory-limits.ts'
 import type { SlotRoles } from './roles/slot-roles.ts'
 import { ALL_SLOTS, ShardMap } from './shard-map.ts'
 import { EMPTY_BATCH } from './store/batch-layout.ts'
 import { KeyspaceStore } from './store/keyspace-store.ts'
+import type { Envelope } from './wire/envelope.ts'
 import { LogWriter } from './writes/log-writer.ts'
 import { Outbox } from './writes/outbox.ts'
 import { PendingReplies } from './writes/pending-replies.ts'
@@ -70,7 +71,7 @@ export interface ShardHostDeps {
 export type StepScope = Shard | undefined | 'all'
 
 export interface HostListeners {
-  /** Part 3 of a step. Unless the scope is `all`, only that shard and those that this node leads can have changed. */
+  /** Part 3 of a step. Unless the scope is `all`, only that shard and those with a new `ShardState.revision` can have changed. */
   afterStep(scope: StepScope): void
   /** Called before Raft sees an append or a sync from this node. */
   beforeReceive(nodeId: NodeId, message: ShardMessage, envelope: Envelope): void
@@ -149,6 +150,7 @@ export class ShardHost {
   #disk: Disk | null = null
   #isTickDue = false
   #hasPacingTimer = false
+  #wasOverMemoryLimit = false
   /** No election begins before this time. Undefined until the first tick after a sole voter was restored. */
   #listensUntilMs: number | undefined = Number.NEGATIVE_INFINITY
   /** This node has drawn the mesh ID, and has yet to create the shard. */
@@ -201,7 +203,7 @@ export class ShardHost {
       wake,
       links: this.links,
       shardWithId: (id) => this.table.shardWithId(id)!,
-      leaseHolders: () => this.writer.leaseHolders,
+      writer: this.writer,
       beforeAppend: listeners.beforeAppend,
     })
     this.table = this.#createTable([], EMPTY_LINEAGE)
@@ -366,7 +368,7 @@ export class ShardHost {
       monotonicMs: clock.monotonicMs,
       random: () => pool.ports.random(),
       linkedMember: links.memberAt,
-      isLinked: (member) => links.get(member) !== undefined,
+      isLinked: links.has,
       send: (to, message) => outbox.send(to, message),
     }
     const table = new ShardTable(host)
@@ -448,9 +450,16 @@ export class ShardHost {
     // An ack may have opened the window, completed a transfer, or made room in the log.
     else if (type === 'ack' && (shard!.primary?.hasUnsent || this.#deps.roles.hasWritePause))
       this.#deps.wake()
+    else if (type === 'append') this.#checkMemory()
     this.#listeners.afterReceive(peer)
-    // A vote can make members gone in all shards.
-    this.#afterStep(type === 'vote-request' ? 'all' : shard)
+    this.#afterStep(isRoutine ? undefined : shard)
+  }
+
+  /** An ack needs no flush, but the primary must soon hear if its entries have filled this node's memory, or have made room. */
+  #checkMemory(): void {
+    const { isNeeded } = this.#deps.eviction
+    if (isNeeded || this.#wasOverMemoryLimit) this.#deps.wake()
+    this.#wasOverMemoryLimit = isNeeded
   }
 
   /**

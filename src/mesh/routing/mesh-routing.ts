@@ -60,6 +60,8 @@ export interface MeshRoutingDeps {
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
   wake(): void
+  /** Like `wake`, if only forwarded requests are to be sent. */
+  wakeForwards(): void
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
@@ -166,7 +168,7 @@ export class MeshRouting {
 
   #createForwardProtocol(): ForwardProtocol {
     const { clock, dispatch, executor, handlers, node, pool, queuesWhileDialing } = this.#deps
-    const { replication, roles, selfId, soon, space, wake } = this.#deps
+    const { replication, roles, selfId, soon, space, wake, wakeForwards } = this.#deps
     const { grantedLeases, heldLeases, logWriter, readRounds, receipts, replicaView } = replication
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
@@ -191,6 +193,7 @@ export class MeshRouting {
         space,
         tracer,
         wake,
+        wakeForwards,
       },
       this.#requestListeners(),
     )

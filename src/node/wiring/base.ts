@@ -23,6 +23,7 @@ import { Verbs } from '../../transport/verb-handlers.ts'
 import type { WireLayer, Wires } from '../../transport/wires.ts'
 import { edgePolicyOf } from '../edge/edge-policy.ts'
 import type { Node } from '../standalone/node.ts'
+import type { EventLoop } from './event-loop.ts'
 import { linkCompression } from './link-compression.ts'
 import { DATA_NODE, EDGE_NODE } from './profiles.ts'
 
@@ -35,6 +36,11 @@ export interface MeshNodePorts extends MembersPorts {
   readonly disk?: Disk | undefined
   /** Needed only with link-compression. */
   readonly zlib?: Zlib | undefined
+  /**
+   * Makes the node check, after every step, that what it has kept equals a fresh computation, and that the components which a flush
+   * has skipped have no work. The simulator sets it.
+   */
+  readonly checksDerivedState?: boolean | undefined
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
@@ -49,8 +55,7 @@ interface LaterComponents {
 
 /** The methods of the mesh node that components call. */
 interface Notifications {
-  /** Schedules a flush at the end of this event loop iteration. */
-  wake(): void
+  readonly loop: Pick<EventLoop, 'wake' | 'wakeForwards' | 'wakeLinks' | 'wakeLog'>
   /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
   onMembers(canDialChanged: boolean): void
 }
@@ -69,7 +74,8 @@ export function createBase(
 ) {
   const { space, state: node } = standalone
   const { monotonicMs, wallMs } = ports
-  const { onMembers, wake } = mesh
+  const { onMembers } = mesh
+  const { wake, wakeForwards, wakeLinks, wakeLog } = mesh.loop
   const pausableClock = new PausableClock(monotonicMs)
   const after = node.pause.timers('data', ports.after)
   const clock: MeshClock = { after, monotonicMs, wallMs, pausableMs: () => pausableClock.nowMs() }
@@ -78,7 +84,7 @@ export function createBase(
   const handlers = new Verbs()
   const pauses = new PauseDetector(clock)
   const meshTime = new MeshTime(clock, space.hlc)
-  const pool = createPool({ busAddress, clock, handlers, node, settings, wake }, ports, mesh)
+  const pool = createPool({ busAddress, clock, handlers, node, settings, wake: wakeLinks }, ports, mesh)
   const datagrams = new MeshDatagrams(
     {
       handlers,
@@ -112,6 +118,8 @@ export function createBase(
     standalone,
     tombstones,
     wake,
+    wakeForwards,
+    wakeLog,
     selfId: settings.id,
   }
 }

@@ -13,9 +13,19 @@ export type DataPath = ReturnType<typeof createDataPath>
 export function createDataPath(base: Base, topology: Topology, listeners: ReplicationListeners) {
   const { clock, handlers, node, pool, wake } = base
   const { announcements, isPeerAlive, roles } = topology
-  const eviction = new MeshEviction(
+  const eviction: MeshEviction = new MeshEviction(
     base.standalone.eviction,
-    { announcements, clock, handlers, isPeerAlive, node, roles, wake, peers: pool },
+    {
+      announcements,
+      clock,
+      handlers,
+      isPeerAlive,
+      node,
+      roles,
+      wake,
+      peers: pool,
+      sendWrites: () => replication.logWriter.flush(),
+    },
     (): boolean => replication.localCopies.sharesEvictions,
   )
   const replication = createReplication(base, topology, listeners)
@@ -25,7 +35,7 @@ export function createDataPath(base: Base, topology: Topology, listeners: Replic
 }
 
 function createReplication(base: Base, topology: Topology, listeners: ReplicationListeners): MeshReplication {
-  const { busAddress, clock, handlers, node, pauses, pool, profile, selfId, tombstones, wake } = base
+  const { busAddress, clock, handlers, node, pauses, pool, profile, selfId, tombstones, wakeLog } = base
   const { effects, eviction, replay, space } = base.standalone
   const { announcements, isPeerAlive, members, roles } = topology
   return new profile.Replication(
@@ -46,7 +56,8 @@ function createReplication(base: Base, topology: Topology, listeners: Replicatio
       selfId,
       space,
       tombstones,
-      wake,
+      wake: wakeLog,
+      checksDerivedState: base.ports.checksDerivedState === true,
       peers: pool,
       isServing: () => node.statistics.isServing,
     },
@@ -60,7 +71,7 @@ function createRouting(
   replication: MeshReplication,
   eviction: MeshEviction,
 ): MeshRouting {
-  const { clock, handlers, node, pauses, pool, ports, selfId, standalone, wake } = base
+  const { clock, handlers, node, pauses, pool, ports, selfId, standalone, wake, wakeForwards } = base
   const { dispatch, executor, space } = standalone
   const { queuesWhileDialing, broadcastsMessages, scriptsNeedLinks } = base.profile
   return new MeshRouting({
@@ -81,6 +92,7 @@ function createRouting(
     selfId,
     space,
     wake,
+    wakeForwards,
     evictionSettings: standalone.eviction.settings,
     soon: (run) => ports.soon(() => node.pause.run('data', run)),
   })

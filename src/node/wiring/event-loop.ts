@@ -1,8 +1,11 @@
 /**
  * When a mesh node's components run, and in which order. They handle requests and frames as these arrive, and do the rest in two steps:
  *
- *   flush   at the end of each event loop iteration in which a component has called `wake`, sends what has accumulated
+ *   flush   at the end of each event loop iteration in which a component has asked for it, sends what has accumulated
  *   tick    every 50 ms, or less often on an idle node, handles timeouts and background work
+ *
+ * A flush visits only the parts that were woken: the forwards, the log and the services. The links are written in any case. The
+ * components that every request passes wake only their own part, and all others use `wake`, which is right for any work.
  *
  * A comment on a call says what must come before or after it, and why. Replication and routing pass both steps on to their parts.
  */
@@ -23,6 +26,7 @@ import type { MeshObservers } from '../../mesh/services/observers.ts'
 import type { PrimaryAnnouncer } from '../../mesh/services/primary-announcer.ts'
 import type { MeshPubsub } from '../../mesh/services/pubsub.ts'
 import type { MeshTracking } from '../../mesh/services/tracking.ts'
+import { assertionFailed } from '../../runtime/assertion.ts'
 import { dueMs } from '../../runtime/scheduling/background-steps.ts'
 import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { GroupCommit } from '../../runtime/scheduling/group-commit.ts'
@@ -75,14 +79,31 @@ interface Components {
   readonly users: MeshUsers
 }
 
+export interface EventLoopPorts {
+  soon(run: () => void): void
+  /** See `MeshNodePorts`. */
+  readonly checksDerivedState?: boolean | undefined
+}
+
+/** The parts of a flush, as bits. */
+const [FORWARDS, LOG, SERVICES] = [1, 2, 4]
+const EVERYTHING = FORWARDS | LOG | SERVICES
+
 /** An idle mesh has little to check, and each tick wakes the process. */
 const IDLE_TICK_MS = 200
 const IDLE_AFTER_MS = 1000
 
 export class EventLoop {
-  /** Schedules a flush at the end of this event loop iteration. */
-  readonly wake: () => void
+  /** Schedules a flush of everything at the end of this event loop iteration. */
+  readonly wake = this.#wakerOf(EVERYTHING)
+  readonly wakeForwards = this.#wakerOf(FORWARDS)
+  readonly wakeLog = this.#wakerOf(LOG)
+  readonly wakeLinks = this.#wakerOf(0)
   readonly #mesh: Components
+  readonly #ports: EventLoopPorts
+  readonly #groupCommit: GroupCommit
+  /** The parts that were woken since the last flush began. */
+  #wokenParts = 0
   #isStopped = false
   #workFrames = 0
   #lastActiveMs = 0
@@ -91,57 +112,99 @@ export class EventLoop {
   #watchedMs = Number.NEGATIVE_INFINITY
   #nextTickMs = 0
 
-  constructor(mesh: Components, soon: (run: () => void) => void) {
+  constructor(mesh: Components, ports: EventLoopPorts) {
     this.#mesh = mesh
-    this.wake = new GroupCommit({
+    this.#ports = ports
+    this.#groupCommit = new GroupCommit({
       writeCount: () => (mesh.replication.logWriter.hasOpen ? mesh.node.effects.count : 0),
-      flush: () => this.flush(),
-      soon,
+      flush: () => this.#flush(this.#wokenParts),
+      soon: ports.soon,
       monotonicMs: () => mesh.clock.monotonicMs(),
-    }).wake
+    })
   }
 
-  /** Called once for each group commit (group-commit.ts). A link delivers its frames in the order in which they are queued here. */
+  #wakerOf(parts: number): () => void {
+    return () => {
+      this.#wokenParts |= parts
+      this.#groupCommit.wake()
+    }
+  }
+
+  /** Flushes every part now. */
   flush(): void {
+    this.#flush(EVERYTHING)
+  }
+
+  /**
+   * Called once for each group commit (group-commit.ts). A link delivers its frames in the order in which they are queued here. A part
+   * may wake a later one, which then runs in the same flush.
+   */
+  #flush(parts: number): void {
     const mesh = this.#mesh
-    const { pool, pubsub, replication, routing } = mesh
-    const { idleMode, pause } = mesh.node.state
-    // Before the forwarded requests: these may publish to new subscribers, and monitors must see a script before its commands.
-    mesh.observers.counts.flush()
-    pubsub.broadcaster.monitorLines.flush()
+    const { pool, replication, routing } = mesh
+    const { idleMode, pause, tracking } = mesh.node.state
+    if (parts & SERVICES) this.#flushObservers()
     // `pause` is on while a long script runs. Its effects are sent together once it ends.
     if (pause.isOn) return pool.flush()
+    this.#wokenParts = 0
     if (idleMode.isOn) this.#checkIdleMode()
     // Before the other frames are queued, each of which would schedule another flush.
     pool.context.expectFlush()
     // Before replication, so that it acknowledges what is on disk by now.
     mesh.disk?.flush()
     // Before the forwarded requests, because it may add reads to them.
-    routing.replyCache.flush()
-    routing.forwardProtocol.forwards.flush()
-    // Before replication, so that the evictions join this iteration's log entry.
-    mesh.eviction.flush()
-
-    // Turns this iteration's writes into log entries, and queues them for the replicas.
-    replication.flush()
-
-    // After the entries, because it asks the lease holders to acknowledge them.
-    replication.grantedLeases.flush()
-    // After the entries, so that a coordinator applies a write before it reads the early reply.
-    routing.forwardProtocol.flush()
-    routing.blockingRequests.served.flush()
-    // After the entries, so that a client which reacts to an invalidation or a message finds the write.
-    mesh.tracking.flush()
-    pubsub.flush()
-    // After pub/sub, which hands it the messages that must wait for the lease holders.
-    replication.grantedLeases.flushDeferred()
-    // After all other frames, because an ack that is not urgent goes out only with one of them.
-    replication.host.outbox.flush()
+    if (parts & SERVICES) routing.replyCache.flush()
+    if ((parts | this.#wokenParts) & FORWARDS) routing.forwardProtocol.forwards.flush()
+    if ((parts | this.#wokenParts) & LOG) this.#flushLog()
+    // Any request may invalidate the keys that clients track.
+    if ((parts | this.#wokenParts) & SERVICES || tracking.isOn) this.#flushServices()
+    // After the services, which hand it the messages that must wait for the lease holders.
+    if ((parts | this.#wokenParts) & LOG) replication.grantedLeases.flushDeferred()
+    if (this.#ports.checksDerivedState && this.#wokenParts === 0) this.#assertFlushed()
     // Last: writes the queued frames to the sockets.
     pool.flush()
     if (!this.#isIdle || !this.#hasActivity()) return
     this.#isIdle = false
     this.#scheduleTick(TICK_MS)
+  }
+
+  /** Before the forwarded requests: these may publish to new subscribers, and monitors must see a script before its commands. */
+  #flushObservers(): void {
+    this.#mesh.observers.counts.flush()
+    this.#mesh.pubsub.broadcaster.monitorLines.flush()
+  }
+
+  #flushLog(): void {
+    const { eviction, replication, routing } = this.#mesh
+    // Before replication, so that the evictions join this iteration's log entry.
+    eviction.flush()
+    // Turns this iteration's writes into log entries, and queues them for the replicas.
+    replication.flush()
+    // After the entries, because it asks the lease holders to acknowledge them.
+    replication.grantedLeases.flush()
+    // After the entries, so that a coordinator applies a write before it reads the early reply.
+    routing.forwardProtocol.flush()
+  }
+
+  /** After the entries, so that a client which reacts to a reply, an invalidation or a message finds the write. */
+  #flushServices(): void {
+    const { pubsub, routing, tracking } = this.#mesh
+    routing.blockingRequests.served.flush()
+    tracking.flush()
+    pubsub.flush()
+  }
+
+  /** A component that has work, but has not woken its part, would wait for the next tick. */
+  #assertFlushed(): void {
+    const { pool, replication, routing } = this.#mesh
+    const { frameSerial } = pool.context
+    this.#flushObservers()
+    routing.replyCache.flush()
+    routing.forwardProtocol.forwards.flush()
+    routing.forwardProtocol.flush()
+    this.#flushServices()
+    if (pool.context.frameSerial !== frameSerial || replication.logWriter.hasOpen)
+      assertionFailed('A component that has work must wake its part of the flush.')
   }
 
   #tickComponents(nowMs: number): void {

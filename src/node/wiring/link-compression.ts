@@ -8,7 +8,7 @@
 import type { Buffer } from 'node:buffer'
 import { viewOf } from '../../../resp/index.ts'
 import { dcOf, type MeshSettings } from '../../mesh/membership/settings.ts'
-import { isFragment } from '../../mesh/replication/wire/fragments.ts'
+import { ENVELOPE_BYTES } from '../../mesh/replication/wire/envelope.ts'
 import { findEffects } from '../../mesh/replication/wire/message-codec.ts'
 import {
   EARLY_BYTES,
@@ -52,9 +52,8 @@ export function linkCompression(
   }
 }
 
-function findValuesInShardMessage(body: Buffer, onValue: OnValue, fields: readonly unknown[]): void {
-  if (isFragment(fields)) return
-  findEffects(body, (offset, end) =>
+function findValuesInShardMessage(body: Buffer, onValue: OnValue): void {
+  findEffects(body, ENVELOPE_BYTES, (offset, end) =>
     findValuesInEffects(body.subarray(offset, end), (start, stop) => onValue(offset + start, offset + stop)),
   )
 }

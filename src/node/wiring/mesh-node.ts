@@ -134,14 +134,16 @@ export class MeshNode {
   readonly udpProbes: UdpProbes
 
   readonly linkEvents: PoolEvents
-  readonly loop: EventLoop = new EventLoop(this, (run) => this.soon(run))
-  readonly wake = this.loop.wake
+  readonly loop: EventLoop
+  readonly wake: () => void
   readonly #events: ReplicationEvents = new ReplicationEvents(this)
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
     this.node = node
     this.settings = settings
     this.soon = ports.soon
+    this.loop = new EventLoop(this, ports)
+    this.wake = this.loop.wake
     const base = createBase(node, settings, ports, this)
     this.busAddress = base.busAddress
     this.clock = base.clock

@@ -14,7 +14,3 @@ export const NO_POSITION: Position = { term: 0, index: 0 }
 export function comparePositions(a: Position, b: Position): number {
   return a.term - b.term || a.index - b.index
 }
-
-export function laterPosition(a: Position, b: Position): Position {
-  return comparePositions(a, b) >= 0 ? a : b
-}

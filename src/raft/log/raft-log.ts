@@ -13,7 +13,6 @@
 
 import { assertionFailed } from '../../runtime/assertion.ts'
 import type { Counters } from '../counters.ts'
-import type { ShardId } from '../descriptor.ts'
 import type { Limits } from '../limits.ts'
 import type { Payload, PayloadStorage, Store } from '../store.ts'
 import { ChangedKeys } from './changed-keys.ts'
@@ -43,9 +42,14 @@ export class RaftLog implements History {
   readonly terms: Position[]
   readonly hints: Hints
   last: Position
+  lastIndex: number
   /** The index of the last entry that was trimmed. */
   baseIndex: number
   commitIndex: number
+  /** The memory of the entries that have not been trimmed. */
+  bytes = 0
+  /** The entry that has sealed this shard, or one that had the log before it. */
+  seal: Seal | null
   readonly #store: Pick<Store, 'effectsOf'>
   readonly #storage: PayloadStorage
   /** The entries after `#offset`. Trimmed ones are removed in bulk, and are null until then. */
@@ -54,7 +58,6 @@ export class RaftLog implements History {
   #startBytes: number[] = []
   #appendedBytes = 0
   #offset: number
-  #seal: Seal | null
   #committedSeal: Seal | null
 
   constructor({ counters, store }: LogPorts, { history, seal }: LogBase = EMPTY) {
@@ -63,28 +66,15 @@ export class RaftLog implements History {
     this.#storage = store.createPayloadStorage()
     this.terms = [...terms]
     this.last = lastIndex === 0 ? NO_POSITION : { term: terms.at(-1)!.term, index: lastIndex }
-    this.baseIndex = this.commitIndex = this.#offset = lastIndex
+    this.lastIndex = this.baseIndex = this.commitIndex = this.#offset = lastIndex
     this.hints = new Hints(lastIndex, counters)
-    this.#seal = this.#committedSeal = seal
-  }
-
-  get lastIndex(): number {
-    return this.last.index
-  }
-
-  get bytes(): number {
-    return this.bytesAfter(this.baseIndex)
+    this.seal = this.#committedSeal = seal
   }
 
   /** Everything up to the commit index, from which a sync starts the member's new log. */
   get committedBase(): LogBase {
     const terms = this.terms.filter(({ index }) => index <= this.commitIndex)
     return { history: { terms, lastIndex: this.commitIndex }, seal: this.#committedSeal }
-  }
-
-  /** A log outlives a forced election, but its seal applies only to the shard that appended it. */
-  sealOf(shardId: ShardId): Seal | null {
-    return this.#seal?.shardId === shardId ? this.#seal : null
   }
 
   /** Counts only entries that have not been trimmed. */
@@ -98,10 +88,14 @@ export class RaftLog implements History {
   }
 
   positionAt(index: number): Position {
+    return { term: this.knownTermAt(index), index }
+  }
+
+  knownTermAt(index: number): number {
     const term = termAt(this, index)
     if (term === undefined)
       assertionFailed('The term of this index must be known.', { index, ...this.#state() })
-    return { term, index }
+    return term
   }
 
   entryAt(index: number): Entry {
@@ -116,9 +110,11 @@ export class RaftLog implements History {
     return entry.kind === 'batch' ? this.#storage.share(entry.bytes) : null
   }
 
-  /** The entries from `firstIndex` on that fit into `bytesMax`. The first one is included even if it is larger. */
-  slice(firstIndex: number, bytesMax: number): Entry[] {
-    const entries: Entry[] = []
+  /**
+   * The entries from `firstIndex` on that fit into `bytesMax`. The first one is included even if it is larger. A caller that must
+   * not allocate passes an empty array for them.
+   */
+  slice(firstIndex: number, bytesMax: number, entries: Entry[] = []): Entry[] {
     let bytes = 0
     for (let index = firstIndex; index <= this.lastIndex; index++) {
       const entry = this.entryAt(index)
@@ -146,12 +142,15 @@ export class RaftLog implements History {
     const position = { term, index }
     if (term > this.last.term) this.terms.push(position)
     this.last = position
+    this.lastIndex = index
     this.#entries.push(
       entry.kind === 'batch' ? { kind: 'batch', bytes: this.#storage.keep(entry.bytes), term, index } : entry,
     )
     this.#startBytes.push(this.#appendedBytes)
-    this.#appendedBytes += bytesOf(entry)
-    this.#seal = sealAfter(entry, this.#seal)
+    const bytes = bytesOf(entry)
+    this.#appendedBytes += bytes
+    this.bytes += bytes
+    this.seal = sealAfter(entry, this.seal)
   }
 
   commitThrough(index: number): void {
@@ -193,6 +192,7 @@ export class RaftLog implements History {
 
   #removeFirst(): void {
     const entry = this.entryAt(++this.baseIndex)
+    this.bytes -= bytesOf(entry)
     if (entry.kind === 'batch') this.#storage.release(entry.bytes)
     const trimmedCount = this.baseIndex - this.#offset
     this.#entries[trimmedCount - 1] = null

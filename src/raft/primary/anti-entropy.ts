@@ -111,7 +111,7 @@ export class AntiEntropy {
     const isOutvoted = differing.some(([, other]) =>
       hasMajority(state.configuration.voters, (voter) => replies.get(voter) === other),
     )
-    if (isOutvoted) state.isWhole = false
+    if (isOutvoted) state.markDamaged()
     else for (const [member] of differing) this.#followers.get(member)?.repair()
   }
 }

@@ -136,6 +136,11 @@ export class Primary implements Appender, MemberHealth {
     return !this.#hasAdvancingSync()
   }
 
+  /** Whether any member has a sync, which may pause writers at any time. */
+  get hasSync(): boolean {
+    return this.#followers.values().some(({ sync }) => sync !== null)
+  }
+
   get areAllVotersReplicating(): boolean {
     for (const voter of this.#state.configuration.voters) if (!this.isReplicating(voter)) return false
     return true
@@ -237,11 +242,12 @@ export class Primary implements Appender, MemberHealth {
     // The last entries must commit first, or a distant primary would keep its role for as long as clients write.
     const deadlineMs = host.monotonicMs() + this.#quorumRoundTripMs() + TIMINGS.transferTimeoutMs
     this.#transfer = { target, deadlineMs, isTakeOverSent: false }
+    this.#state.revision++
     return true
   }
 
   /** The acks of a member that is gone no longer count, because a forced election may be replacing it. */
-  matchIndexOf(member: Member): number {
+  readonly matchIndexOf = (member: Member): number => {
     const { host } = this.#state
     if (member === host.self) return this.#own.matchIndex
     return host.membership.isGone(member) ? 0 : this.#followers.get(member)!.matchIndex
@@ -268,7 +274,7 @@ export class Primary implements Appender, MemberHealth {
   onAck(from: Member, ack: Ack, stamp: ConfigurationStamp): void {
     this.#followers.get(from)?.onAck(ack, stamp)
     this.#advanceCommit()
-    this.#updateClaim()
+    if (!this.isClaiming) this.#updateClaim()
   }
 
   onSyncReply(from: Member, reply: SyncReply): void {
@@ -288,6 +294,8 @@ export class Primary implements Appender, MemberHealth {
     else if (!this.#state.isWhole) this.#transferToAnybody()
     // A change of configuration would make the voters refuse the target of a transfer.
     if (this.#state.seal === null && this.#transfer === null && !this.isMergePending) this.#reconfigure()
+    // Fewer voters may need fewer acks.
+    this.#advanceCommit()
     if (nowMs >= this.#tenureEndMs && this.#state.transferBackoff.isDue(nowMs))
       this.#transferToPreferred(nowMs)
     if (!this.#isStuck()) this.#lastProgress = { index: this.#state.log.lastIndex, atMs: nowMs }
@@ -335,8 +343,11 @@ export class Primary implements Appender, MemberHealth {
   flush(): void {
     const state = this.#state
     const { configuration, log } = state
-    this.#own.update()
-    this.#advanceCommit()
+    // In memory, this member is never behind the others, so only their acks commit anything.
+    if (state.host.disk !== null || configuration.voters.length === 1) {
+      this.#own.update()
+      this.#advanceCommit()
+    }
     for (const progress of this.#followers.values())
       progress.flush(configuration.voters.includes(progress.member))
     this.antiEntropy.flush()
@@ -366,13 +377,12 @@ export class Primary implements Appender, MemberHealth {
 
   #advanceCommit(): void {
     const state = this.#state
-    const index = reachedByQuorum(state.configuration, this.#matchIndexOf)
+    if (state.log.commitIndex === state.log.lastIndex) return
+    const index = reachedByQuorum(state.configuration, this.matchIndexOf)
     // An entry of an earlier term can still be replaced although a majority has it (the Raft paper, figure 8).
     if (index > state.log.commitIndex && index >= this.#startIndex)
       state.learnCommit({ term: state.term, index })
   }
-
-  readonly #matchIndexOf = (member: Member): number => this.matchIndexOf(member)
 
   #isTermConfirmed(sequence: number): boolean {
     const { configuration, host } = this.#state
@@ -392,13 +402,17 @@ export class Primary implements Appender, MemberHealth {
 
   #trimLog(): void {
     const { host, log } = this.#state
+    const isOverLimit = log.bytes > host.limits.logBytes
+    if (!isOverLimit && log.hints.bytes === 0) return
     let keepAfter = log.commitIndex
-    if (log.bytes > host.limits.logBytes) {
+    if (isOverLimit) {
       for (const progress of this.#followers.values())
         if (this.#maySlowWriters(progress))
           keepAfter = Math.min(keepAfter, progress.neededAfterIndex ?? keepAfter)
     }
     log.trimToFit(host.limits, this.replicatedIndex, keepAfter)
+    // Writes must pause.
+    if (log.bytes > host.limits.logBytes) this.#state.revision++
   }
 
   #isPausingWriters(progress: Progress): boolean {

@@ -8,13 +8,15 @@
  * Unlike in Raft, a probe takes a single round trip, because the member reports its position and never truncates its log.
  */
 
+import { empty } from '../../runtime/scheduling/reused-lists.ts'
 import { NEVER, TIMINGS } from '../../runtime/scheduling/timings.ts'
 import type { Backoff } from '../backoff.ts'
 import type { ConfigurationStamp } from '../descriptor.ts'
 import { windowBytesOf } from '../limits.ts'
 import type { Entry } from '../log/entry.ts'
+import type { Position } from '../log/position.ts'
 import { type Member, type NodeId, nodeOf } from '../member.ts'
-import type { Ack, SyncReply } from '../messages.ts'
+import type { Ack, Append, Reused, SyncReply } from '../messages.ts'
 import type { ShardState } from '../shard-state.ts'
 import { SyncSender } from '../sync/sync-sender.ts'
 import { InFlightAppends } from './in-flight-appends.ts'
@@ -74,6 +76,16 @@ export class Progress {
   /** A comparison has found a difference that the member's log does not explain. */
   #isDamaged = false
   readonly #syncBackoff: Backoff
+  readonly #previous: Reused<Position> = { term: 0, index: 0 }
+  readonly #entries: Entry[] = []
+  readonly #append: Reused<Append> = {
+    type: 'append',
+    sequence: 0,
+    previous: this.#previous,
+    entries: NO_ENTRIES,
+    replicatedIndex: 0,
+    isClaim: false,
+  }
 
   /** `syncBackoff` belongs to the node, because a node that is killed during a sync comes back as a new member. */
   constructor(state: ShardState, primary: Appender, member: Member, syncBackoff: Backoff) {
@@ -128,7 +140,7 @@ export class Progress {
   }
 
   get advancingSync(): SyncSender | null {
-    return this.#isAdvancing() ? this.#sync : null
+    return this.#sync !== null && this.#isAdvancing() ? this.#sync : null
   }
 
   /**
@@ -233,8 +245,10 @@ export class Progress {
     }
     const { isWithdrawn } = this
     if (this.mode === 'replicate' && !isWithdrawn) {
-      while (this.#nextIndex <= log.lastIndex && this.#inFlight.hasRoom(host.limits))
-        this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes))
+      while (this.#nextIndex <= log.lastIndex && this.#inFlight.hasRoom(host.limits)) {
+        this.#sendAppend(log.slice(this.#nextIndex, host.limits.messageBytes, this.#entries))
+        empty(this.#entries)
+      }
     }
     const isLagging = this.#sentSequence - this.confirmedSequence >= SEQUENCE_LAG_MAX
     const isConfirmationWanted = isVoter && !isLagging && this.#sentSequence < this.#primary.wantedSequence
@@ -259,6 +273,7 @@ export class Progress {
       if (this.#primary.mayPropose && host.memory.isMakingRoom(this.nodeId)) return
       if (pacing?.admitMove() === false) return
       this.#sync = new SyncSender(this.#state, this.member, this.#primary.nextSequence(), this.#isDamaged)
+      this.#state.revision++
       this.syncBaseIndex = log.commitIndex
       this.#lastProgressMs = nowMs
     }
@@ -271,10 +286,15 @@ export class Progress {
     const { configuration, host, log } = this.#state
     const { isClaiming: isClaim, replicatedIndex } = this.#primary
     const sequence = this.#primary.nextSequence()
-    const previous = log.positionAt(
-      this.mode === 'replicate' ? this.#nextIndex - 1 : log.lastIndex - entries.length,
-    )
-    this.#state.send(this.member, { type: 'append', sequence, previous, entries, replicatedIndex, isClaim })
+    const previous = this.#previous
+    previous.index = this.mode === 'replicate' ? this.#nextIndex - 1 : log.lastIndex - entries.length
+    previous.term = log.knownTermAt(previous.index)
+    const append = this.#append
+    append.sequence = sequence
+    append.entries = entries
+    append.replicatedIndex = replicatedIndex
+    append.isClaim = isClaim
+    this.#state.send(this.member, append)
     if (this.mode === 'replicate' && entries.length > 0) {
       this.#inFlight.add(sequence, entries)
       this.#nextIndex += entries.length
@@ -304,6 +324,7 @@ export class Progress {
 
   #setMode(mode: Progress['mode']): void {
     this.mode = mode
+    this.#state.revision++
     this.#staleSequence = this.#sentSequence
     this.#inFlight.clear()
     this.#sync?.close()

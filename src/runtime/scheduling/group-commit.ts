@@ -4,7 +4,8 @@
  * However few writes it has, a flush costs a frame for every owner, plus an fsync if they use disks. Clients that got
  * their replies together send their next requests at slightly different times, so the first event loop iteration sees
  * only some of them. The flush is therefore delayed as long as each iteration adds writes, up to a limit. It never
- * sleeps: an isolated write is delayed by one empty iteration.
+ * sleeps, but finding out that no write follows takes an empty iteration. A lone client would pay that for every write, so once
+ * several groups in a row have gained nothing, only an occasional one still tries.
  *
  * To all other components, the iterations of one group look like a single long iteration.
  */
@@ -19,6 +20,8 @@ export interface GroupCommitPorts {
 }
 
 export const GATHER_MS = 0.5
+/** After so many groups that have gained nothing, only one in `RETRY_INTERVAL` waits. */
+export const [FRUITLESS_GROUPS_MAX, RETRY_INTERVAL] = [4, 16]
 
 export class GroupCommit {
   readonly #ports: GroupCommitPorts
@@ -26,6 +29,8 @@ export class GroupCommit {
   /** The write count at the end of the previous iteration, or 0 in the group's first iteration. */
   #writeCount = 0
   #sinceMs = 0
+  /** The groups since a wait has last gained a write. */
+  #groupsSinceGain = 0
 
   constructor(ports: GroupCommitPorts) {
     this.#ports = ports
@@ -48,8 +53,12 @@ export class GroupCommit {
   #shouldWait(): boolean {
     const count = this.#ports.writeCount()
     if (count <= this.#writeCount) return false
+    const isFirstIteration = this.#writeCount === 0
+    if (!isFirstIteration) this.#groupsSinceGain = 0
+    else if (++this.#groupsSinceGain > FRUITLESS_GROUPS_MAX && this.#groupsSinceGain % RETRY_INTERVAL !== 0)
+      return false
     const nowMs = this.#ports.monotonicMs()
-    if (this.#writeCount === 0) this.#sinceMs = nowMs
+    if (isFirstIteration) this.#sinceMs = nowMs
     this.#writeCount = count
     return nowMs - this.#sinceMs < GATHER_MS
   }

@@ -7,36 +7,20 @@ import { empty, tuple } from '../verb-spec.ts'
 export const STARTS_MAX = 64
 const isStartList = isListOf(isCount, STARTS_MAX) as FieldCheck<readonly number[]>
 
-const shardMessage = {
-  fields: tuple<
-    [
-      sender: number,
-      addressee: number,
-      isAwaited: boolean,
-      visibleIndex: number,
-      serial: number,
-      remainingBytes: number,
-      isFirst: boolean,
-      key0: number,
-      key1: number,
-    ]
-  >(isCount, isCount, isFlag, isCount, isCount, isCount, isFlag, isU32, isU32),
-  bodyBytesMax,
-  reply: undefined,
-} as const
+const shardMessage = { fields: tuple<[]>(), bodyBytesMax, reply: undefined } as const
 
 export const shardVerbs = {
-  /**
-   * A message of Raft (wire/message-codec.ts), or a fragment of one if `serial` is not 0. The sender and the addressee are
-   * storage IDs. `key0` and `key1` are the secret by which the sender hashes its keys, which changes when it adopts its
-   * primary's.
-   */
-  shard: {
-    number: 35,
-    name: 'shard',
-    ...shardMessage,
+  /** The body has an envelope and a message of Raft (wire/envelope.ts). */
+  shard: { number: 35, name: 'shard', ...shardMessage },
+  /** A part of a body that is too long for one `shard` frame (wire/fragments.ts). */
+  shardFragment: {
+    number: 34,
+    name: 'shard-fragment',
+    fields: tuple<[serial: number, remainingBytes: number, isFirst: boolean]>(isCount, isCount, isFlag),
+    bodyBytesMax,
+    reply: undefined,
   },
-  /** The same for the checks of anti-entropy, which must not end idle mode. */
+  /** Like `shard`, for the checks of anti-entropy, which must not end idle mode. */
   shardCheck: { number: 39, name: 'shard-check', isRoutine: true, ...shardMessage },
   /** Exchanges storage IDs  (member-links.ts). The addressee is 0 if the sender knows of none. */
   shardIdentify: {

@@ -126,6 +126,7 @@ export class DataNode {
       disk?.manifest.current?.owner.id,
     )
     this.mesh = new MeshNode(this.node, settings, {
+      checksDerivedState: true,
       monotonicMs: () => ports.monotonicMs(),
       wallMs: () => ports.wallMs(),
       after: (delayMs, run) => ports.after(delayMs, () => this.#guard(run)),

@@ -26,20 +26,27 @@ export function measureTraffic(mesh: DataMesh, run: () => void): Map<string, Tra
       add(DATAGRAM, sign * datagramsSent, sign * datagramBytesSent)
     }
   }
-  const { put } = Exchange.prototype
+  const { put, tryAmend } = Exchange.prototype
   // A mock would record a stack trace for each call.
   Exchange.prototype.put = function (...args) {
     const [verb, , fields] = args
     const { counters } = this.context
     const { bytesOut } = counters
-    put.apply(this, args)
+    const serial = put.apply(this, args)
     add(verb === verbs.announcement ? String(fields[0]) : verb.name, 1, counters.bytesOut - bytesOut)
+    return serial
+  }
+  Exchange.prototype.tryAmend = function (...args) {
+    const [, , , tailStart, end] = args
+    const isAmended = tryAmend.apply(this, args)
+    if (isAmended) add(verbs.shard.name, 0, end - tailStart)
+    return isAmended
   }
   addDatagrams(-1)
   try {
     run()
   } finally {
-    Exchange.prototype.put = put
+    Object.assign(Exchange.prototype, { put, tryAmend })
   }
   addDatagrams(1)
   return traffic

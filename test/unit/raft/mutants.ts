@@ -307,7 +307,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promoting a learner whose whole copy does not fit',
-    edits: [['shard-state.ts', 'return this.host.store.isFull && !this.isVoter', 'return false']],
+    edits: [['shard-state.ts', 'return !this.isVoter && this.host.store.isFull', 'return false']],
     test: ['memory', 'a learner that has caught up by the log'],
   },
   {
@@ -410,7 +410,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'SEAL_OUTLIVES_FORCE',
-    edits: [['log/raft-log.ts', 'this.#seal?.shardId === shardId', 'true']],
+    edits: [['shard-state.ts', 'seal?.shardId === this.descriptor.id', 'true']],
     test: ['resharding', 'a forced election voids an uncommitted split'],
   },
   {

@@ -7,7 +7,7 @@ import type { Host, MemberMemory, Membership } from '../../../src/raft/host.ts'
 import type { Limits } from '../../../src/raft/limits.ts'
 import { EMPTY_LINEAGE } from '../../../src/raft/lineage.ts'
 import { type Member, memberOf, type NodeId, nodeOf } from '../../../src/raft/member.ts'
-import type { Message } from '../../../src/raft/messages.ts'
+import { copyOf, type Message } from '../../../src/raft/messages.ts'
 import type { Shard } from '../../../src/raft/shard.ts'
 import { ShardTable } from '../../../src/raft/shard-table.ts'
 import type { SlotSet } from '../../../src/raft/slot-set.ts'
@@ -124,7 +124,7 @@ export class ToyNode implements Host, Membership, MemberMemory {
   }
 
   send(to: Member, message: Message): void {
-    if (this.isLinked(to)) this.#world.send(this, to, message)
+    if (this.isLinked(to)) this.#world.send(this, to, message.type === 'shard' ? copyOf(message) : message)
   }
 
   dataNodes(): NodeId[] {

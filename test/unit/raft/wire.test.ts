@@ -8,7 +8,7 @@ import { EMPTY_BATCH } from '../../../src/mesh/replication/store/batch-layout.ts
 import { PayloadSpan } from '../../../src/mesh/replication/store/payload-span.ts'
 import { DescriptorDeltas } from '../../../src/mesh/replication/wire/descriptor-deltas.ts'
 import { Fragments } from '../../../src/mesh/replication/wire/fragments.ts'
-import { decodeMessage, encodeMessage } from '../../../src/mesh/replication/wire/message-codec.ts'
+import { encodeMessage, MessageDecoder } from '../../../src/mesh/replication/wire/message-codec.ts'
 import type { Configuration } from '../../../src/raft/descriptor.ts'
 import { memberOf } from '../../../src/raft/member.ts'
 import type { Append, Body, Header, Message, SyncFrame } from '../../../src/raft/messages.ts'
@@ -110,14 +110,14 @@ const MESSAGES: Message[] = [
   ...BODIES.map((body): Message => ({ type: 'shard', header, body })),
 ]
 
-function encode(message: Message, received?: Header, deltas = new DescriptorDeltas()): Buffer {
+function encode(message: Message, known?: Configuration, deltas = new DescriptorDeltas()): Buffer {
   const out = new ByteWriter()
-  encodeMessage(message, received, deltas, out)
+  encodeMessage(message, known, deltas, out)
   return out.copy()
 }
 
 function decode(bytes: Buffer, own?: Configuration, deltas = new DescriptorDeltas()): Message | undefined {
-  return decodeMessage(new ByteReader(bytes, 0, bytes.length), '', deltas, () => own)
+  return new MessageDecoder(() => own).decode(new ByteReader(bytes, 0, bytes.length), deltas)
 }
 
 /** A decoded batch refers to the input, so batches are compared by their contents. */
@@ -133,7 +133,7 @@ test('every message is decoded as it was sent', () => {
 
 test('a configuration is left out if the receiver has it, and such a message is ignored if it does not', () => {
   const message = MESSAGES[2]!
-  const short = encode(message, header)
+  const short = encode(message, configuration)
   assert.ok(short.length < encode(message).length)
   assert.deepEqual(plain(decode(short, configuration)), plain(message))
   assert.equal(decode(short, { ...configuration, version: 1 }), undefined)

@@ -411,6 +411,7 @@ export class GrantedLeases implements LeaseHolders {
     grant.untilMs = untilMs
     if (!this.#holders.includes(grant)) this.count = this.#holders.push(grant)
     logWriter.leaseHolders = this
+    this.#deps.wake()
     const checkExpiry = (): void => {
       if (grant.untilMs !== untilMs) return
       const nowMs = clock.monotonicMs()
@@ -430,6 +431,8 @@ export class GrantedLeases implements LeaseHolders {
     this.count = this.#holders.length
     holder.untilMs = holder.timedIndex = 0
     if (this.count === 0) this.#deps.logWriter.leaseHolders = null
+    // A leadership transfer may be waiting for the last lease to end.
+    this.#deps.wake()
     this.#release()
   }
 }

@@ -32,6 +32,7 @@ export interface DirectoryDeps extends DesiredPlacementDeps {
 
 export class MemberDirectory implements Membership {
   readonly hasDisk = hasDisk
+  readonly isGone: Membership['isGone']
   readonly desired: DesiredPlacement
   readonly #deps: DirectoryDeps
   /** The member that each node was at its last link, and where it ran. */
@@ -45,6 +46,7 @@ export class MemberDirectory implements Membership {
 
   constructor(deps: DirectoryDeps) {
     this.#deps = deps
+    this.isGone = deps.identities.isGone
     this.desired = new DesiredPlacement(deps, this)
   }
 
@@ -103,10 +105,6 @@ export class MemberDirectory implements Membership {
   knownMembersAt(nodeId: NodeId): Member[] {
     const last = this.#lastLinks.get(nodeId)
     return [...new Set([...this.#membersAt(nodeId), ...(last === undefined ? [] : [last.member])])]
-  }
-
-  isGone(member: Member): boolean {
-    return this.#deps.identities.isGone(member)
   }
 
   isForgotten(member: Member): boolean {

@@ -67,9 +67,7 @@ export class MemberIdentities {
     this.version++
   }
 
-  isGone(member: Member): boolean {
-    return this.#gone.has(member)
-  }
+  readonly isGone = (member: Member): boolean => this.#gone.has(member)
 
   markGone(member: Member): void {
     if (this.#gone.has(member)) return

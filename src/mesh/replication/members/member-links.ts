@@ -15,21 +15,29 @@
  * cannot tell whether C or C' is the later one, so it asks again. C' replies, so C is gone.
  */
 
-import type { Configuration, ShardId } from '../../../raft/descriptor.ts'
+import type { Configuration, ConfigurationStamp, ShardId } from '../../../raft/descriptor.ts'
 import { type Member, memberOf, type NodeId } from '../../../raft/member.ts'
-import { carriesEntries, type Header, type Message } from '../../../raft/messages.ts'
+import { type Body, carriesEntries, type Message } from '../../../raft/messages.ts'
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import type { Keyspace } from '../../../store/keyspace.ts'
 import type { Link } from '../../../transport/link.ts'
-import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../../transport/link-ports.ts'
+import {
+  EMPTY_BODY,
+  type FrameOf,
+  type IncomingFrame,
+  NO_FIELDS,
+  type PeerChannel,
+} from '../../../transport/link-ports.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { Verbs } from '../../../transport/verb-handlers.ts'
 import { verbs } from '../../../transport/verbs.ts'
-import { borrowBatch, PayloadSpan, Slabs } from '../store/payload-span.ts'
+import { COPIED_BYTES_MAX, NO_BYTES, PayloadSpan, Slabs } from '../store/payload-span.ts'
 import { DescriptorDeltas } from '../wire/descriptor-deltas.ts'
+import { ENVELOPE_BYTES, type Envelope, ReceivedEnvelope, writeEnvelope } from '../wire/envelope.ts'
 import { Fragments } from '../wire/fragments.ts'
-import { decodeMessage, encodeMessage, isAppendOrAck } from '../wire/message-codec.ts'
+import { encodeMessage, isAppendOrAck, MessageDecoder } from '../wire/message-codec.ts'
+import { OpenFrame } from '../wire/open-frame.ts'
 import type { MemberDirectory } from './member-directory.ts'
 import { drawStorageId, type MemberIdentities } from './member-identities.ts'
 
@@ -39,26 +47,18 @@ export interface LinkedMember {
   readonly storageId: number
   /** The secret by which the member hashes its keys, as of its last message. */
   readonly secret: { key0: number; key1: number }
-  /** The header of its last message about each shard. */
-  readonly received: Map<ShardId, Header>
-  lastShardId: ShardId
+  /** The configuration in its last message about each shard. */
+  readonly stamps: Map<ShardId, ConfigurationStamp>
+  readonly openFrame: OpenFrame
   readonly fragments: Fragments
   readonly deltas: DescriptorDeltas
-}
-
-/** What a frame says besides its message. */
-export interface Envelope {
-  /** A reply is waiting for the ack of this append. */
-  isAwaited: boolean
-  /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
-  visibleIndex: number
 }
 
 /** None of these is called in the middle of a request. */
 export interface LinkListeners {
   onLinkUp(member: Member): void
   onLinkDown(peer: LinkedMember): void
-  /** The envelope is valid only during the call. */
+  /** The message and the envelope are valid only during the call. */
   onMessage(peer: LinkedMember, message: Message, envelope: Envelope): void
   onSelfGone(isForgotten: boolean): void
 }
@@ -75,9 +75,11 @@ export interface MemberLinksDeps {
   configurationOf(id: ShardId): Configuration | undefined
 }
 
+/** The reader may keep referring to the transport's own buffer, but not to that of one large frame. */
+const KEPT_INPUT_BYTES_MAX = 256 * 1024
 const IDENTIFY_TIMEOUT_MS = 2000
-/** Most of so many headers are those of retired shards. Without one, a message merely repeats its configuration. */
-const HEADERS_MAX = 1024
+/** Most of so many stamps are those of retired shards. Without one, a message merely repeats its configuration. */
+const STAMPS_MAX = 1024
 
 export class MemberLinks {
   readonly counters = { malformed: 0 }
@@ -95,15 +97,19 @@ export class MemberLinks {
   readonly #closed = new Set<NodeId>()
   readonly #out = new ByteWriter()
   readonly #slabs = new Slabs()
-  readonly #envelope: Envelope = { isAwaited: false, visibleIndex: 0 }
+  readonly #input = new ByteReader(NO_BYTES, 0, 0)
+  readonly #envelope = new ReceivedEnvelope()
+  readonly #decoder: MessageDecoder
 
   constructor(deps: MemberLinksDeps, listeners: LinkListeners) {
     this.#deps = deps
     this.#listeners = listeners
+    this.#decoder = new MessageDecoder(deps.configurationOf)
     this.storageId = this.#drawStorageId()
     deps.handlers.bind('shard-identify', (from, frame) => this.#onIdentify(from, frame))
-    deps.handlers.bind('shard', (from, frame) => this.#onFrame(from, frame))
-    deps.handlers.bind('shard-check', (from, frame) => this.#onFrame(from, frame))
+    deps.handlers.bind('shard', this.#onFrame)
+    deps.handlers.bind('shard-check', this.#onFrame)
+    deps.handlers.bind('shard-fragment', (from, frame) => this.#onFragment(from, frame))
   }
 
   get self(): Member {
@@ -116,6 +122,8 @@ export class MemberLinks {
   get members(): Iterable<Member> {
     return this.#byMember.keys()
   }
+
+  readonly has = (member: Member): boolean => this.#byMember.has(member)
 
   get(member: Member): LinkedMember | undefined {
     return this.#byMember.get(member)
@@ -166,40 +174,42 @@ export class MemberLinks {
   }
 
   /** Raft bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
-  send(peer: LinkedMember, message: Message, { isAwaited, visibleIndex }: Envelope): void {
-    const link = this.#deps.pool.upLink(peer.nodeId)
+  send(peer: LinkedMember, message: Message, envelope: Envelope): void {
+    const { pool, space } = this.#deps
+    const link = pool.upLink(peer.nodeId)
     if (link === undefined || !link.isUsable) return
-    if (message.type === 'shard' && carriesEntries(message.body)) this.beforeEntries(link)
+    const isOfShard = message.type === 'shard'
+    if (isOfShard && carriesEntries(message.body)) this.beforeEntries(link)
     const out = this.#out
+    writeEnvelope(out, this, peer, space.secret, envelope)
+    encodeMessage(message, isOfShard ? peer.stamps.get(message.header.shardId) : undefined, peer.deltas, out)
+    if (out.length > this.limits.fragmentBytes) this.#sendFragments(link, peer)
+    else if (isOfShard && this.#mayMerge(message.body))
+      peer.openFrame.queue(link, message, envelope.isAwaited, out)
+    else link.forceSend(isCheck(message) ? verbs.shardCheck : verbs.shard, NO_FIELDS, out.bytes, out.length)
+    out.clear()
+  }
+
+  /** Trace contexts name their append by its sequence number, so that must reach the member. */
+  #mayMerge(body: Body): boolean {
+    const { bytes, length } = this.#out
+    if (!isAppendOrAck(bytes, ENVELOPE_BYTES, length)) return false
+    return body.type === 'ack' ? body.isAccepted : this.#deps.node.spans === null
+  }
+
+  #sendFragments(link: Link, peer: LinkedMember): void {
+    const { bytes, length } = this.#out
     const { fragmentBytes } = this.limits
-    const { key0, key1 } = this.#deps.space.secret
-    encodeMessage(
-      message,
-      message.type === 'shard' ? peer.received.get(message.header.shardId) : undefined,
-      peer.deltas,
-      out,
-    )
-    const serial = out.length <= fragmentBytes ? 0 : peer.fragments.nextSerial()
-    for (let start = 0; start < out.length; start += fragmentBytes) {
-      const remainingBytes = out.length - start
+    const serial = peer.fragments.nextSerial()
+    for (let start = 0; start < length; start += fragmentBytes) {
+      const fields = [serial, length - start, start === 0] as const
       link.forceSend(
-        isCheck(message) ? verbs.shardCheck : verbs.shard,
-        [
-          this.storageId,
-          peer.storageId,
-          isAwaited,
-          visibleIndex,
-          serial,
-          remainingBytes,
-          start === 0,
-          key0 >>> 0,
-          key1 >>> 0,
-        ],
-        start === 0 ? out.bytes : out.bytes.subarray(start),
-        Math.min(fragmentBytes, remainingBytes),
+        verbs.shardFragment,
+        fields,
+        bytes.subarray(start),
+        Math.min(fragmentBytes, length - start),
       )
     }
-    out.clear()
   }
 
   #drawStorageId(): number {
@@ -261,8 +271,8 @@ export class MemberLinks {
       member,
       storageId,
       secret: { key0: 0, key1: 0 },
-      received: new Map<ShardId, Header>(),
-      lastShardId: '',
+      stamps: new Map<ShardId, ConfigurationStamp>(),
+      openFrame: new OpenFrame(),
       fragments: new Fragments(),
       deltas: new DescriptorDeltas(),
     }
@@ -280,51 +290,53 @@ export class MemberLinks {
     this.#listeners.onLinkDown(peer)
   }
 
-  #onFrame({ peer: { id } }: PeerChannel, { bytes, end, fields, start }: FrameOf<'shard'>): void {
-    const {
-      0: sender,
-      1: addressee,
-      2: isAwaited,
-      3: visibleIndex,
-      4: serial,
-      5: remainingBytes,
-      6: isFirst,
-      7: key0,
-      8: key1,
-    } = fields
+  /** The transport reuses its buffer. A log copies short batches, but keeps long ones, and the data of a sync outlives its frame. */
+  readonly #onFrame = ({ peer: { id } }: PeerChannel, { bytes, end, start }: IncomingFrame): void => {
+    if (end - start <= COPIED_BYTES_MAX && isAppendOrAck(bytes, start + ENVELOPE_BYTES, end))
+      return this.#receive(id, bytes, start, end)
+    const copy = this.#slabs.copy(bytes, start, end)
+    this.#receive(id, copy.bytes, copy.start, copy.end)
+  }
+
+  #onFragment({ peer: { id } }: PeerChannel, { bytes, end, fields, start }: FrameOf<'shard-fragment'>): void {
     this.reportChanges()
     const peer = this.#byNode.get(id)
-    if (peer === undefined || peer.storageId !== sender || addressee !== this.storageId)
-      return this.#identify(id)
-    const span =
-      serial === 0
-        ? this.#spanOf(bytes, start, end)
-        : peer.fragments.add(serial, remainingBytes, isFirst, new PayloadSpan(bytes, start, end - start))
-    if (span === undefined) return
-    const input = new ByteReader(span.bytes, span.start, span.end)
-    const message = decodeMessage(input, peer.lastShardId, peer.deltas, this.#deps.configurationOf)
+    if (peer === undefined) return this.#identify(id)
+    const whole = peer.fragments.add(...fields, new PayloadSpan(bytes, start, end - start))
+    if (whole !== undefined) this.#receive(id, whole.bytes, whole.start, whole.end)
+  }
+
+  #receive(nodeId: NodeId, bytes: Buffer, start: number, end: number): void {
+    this.reportChanges()
+    const input = this.#input
+    const envelope = this.#envelope
+    const peer = this.#byNode.get(nodeId)
+    input.reset(bytes, start, end)
+    envelope.read(input)
     if (input.isBroken) this.counters.malformed++
-    if (peer.deltas.isOutOfStep) return this.onLinkUp(id)
-    if (message === undefined) return
-    if (message.type === 'shard') this.#remember(peer, message.header)
-    peer.secret.key0 = key0 | 0
-    peer.secret.key1 = key1 | 0
-    this.#envelope.isAwaited = isAwaited
-    this.#envelope.visibleIndex = visibleIndex
-    this.#listeners.onMessage(peer, message, this.#envelope)
+    else if (peer?.storageId !== envelope.sender || envelope.addressee !== this.storageId)
+      this.#identify(nodeId)
+    else this.#deliver(peer, input)
+    if (bytes.length > KEPT_INPUT_BYTES_MAX) input.reset(NO_BYTES, 0, 0)
   }
 
-  /** The transport reuses its buffer, and the data of a sync outlives its frame. */
-  #spanOf(bytes: Buffer, start: number, end: number): PayloadSpan {
-    return isAppendOrAck(bytes, start, end)
-      ? borrowBatch(bytes, start, end)
-      : this.#slabs.copy(bytes, start, end)
-  }
-
-  #remember(peer: LinkedMember, header: Header): void {
-    if (peer.received.size >= HEADERS_MAX) peer.received.clear()
-    peer.received.set(header.shardId, header)
-    peer.lastShardId = header.shardId
+  #deliver(peer: LinkedMember, input: ByteReader): void {
+    const envelope = this.#envelope
+    try {
+      const message = this.#decoder.decode(input, peer.deltas)
+      if (input.isBroken) this.counters.malformed++
+      if (peer.deltas.isOutOfStep) return this.onLinkUp(peer.nodeId)
+      if (message === undefined) return
+      if (message.type === 'shard') {
+        if (peer.stamps.size >= STAMPS_MAX) peer.stamps.clear()
+        peer.stamps.set(message.header.shardId, message.header.configuration)
+      }
+      peer.secret.key0 = envelope.key0
+      peer.secret.key1 = envelope.key1
+      this.#listeners.onMessage(peer, message, envelope)
+    } finally {
+      this.#decoder.release()
+    }
   }
 }
 

@@ -8,6 +8,7 @@
 
 import type { Shard } from '../../../raft/shard.ts'
 import type { SlotSet } from '../../../raft/slot-set.ts'
+import { assertionFailed } from '../../../runtime/assertion.ts'
 import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { MeshMembers } from '../../membership/members.ts'
@@ -41,6 +42,8 @@ export interface RoleTrackerDeps {
   readonly members: MeshMembers
   readonly notices: PrimaryNotices
   readonly pool: Pick<Pool, 'upLink'>
+  /** See `MeshNodePorts.checksDerivedState`. */
+  readonly checksDerivedState: boolean
   wake(): void
 }
 
@@ -61,6 +64,8 @@ export class RoleTracker {
   #table: OwnersTable | undefined
   #desired: Placement | undefined
   #needsFullUpdate = true
+  /** `MemberIdentities.version` at the last update. A member that is gone no longer counts in any shard. */
+  #identitiesVersion = 0
   /** The route of a shard that another node leads has changed. `flush` publishes it. */
   #isPublishDue = false
   /** The voters of a shard have changed, but neither its primary nor this node's part in it. The next tick publishes that. */
@@ -101,17 +106,27 @@ export class RoleTracker {
     this.#isPublishDue ||= this.#hasStaleVoters
   }
 
-  /** Call after every step of Raft. It is cheap if nothing has changed. */
-  update(scope: StepScope): void {
+  /** Call after every step of Raft. Returns false if it had no reason to look at any route. */
+  update(scope: StepScope): boolean {
     const { host, members, wake } = this.#deps
-    const isFull = scope === 'all' || this.#needsFullUpdate || host.shards.all !== this.#shards
+    const isFull =
+      scope === 'all' ||
+      this.#needsFullUpdate ||
+      host.shards.all !== this.#shards ||
+      host.identities.version !== this.#identitiesVersion
     this.#needsFullUpdate = false
+    this.#identitiesVersion = host.identities.version
     const hasNewRoutes = isFull && this.#replaceRoutes()
     let isUrgent = hasNewRoutes || (isFull && (members.placement !== this.#desired || this.#hasModeChanged()))
+    let hasLooked = false
     for (const route of this.routes) {
+      if (!isFull && !route.mayHaveChanged && (scope === undefined || route.shard !== scope)) {
+        if (this.#deps.checksDerivedState) assertUnchanged(route)
+        continue
+      }
+      hasLooked = true
       const { isLed } = route
-      const mayHaveChanged = isFull || isLed || (scope !== undefined && route.shard === scope)
-      if (!mayHaveChanged || !route.update()) continue
+      if (!route.update()) continue
       if (isLed || this.routes.length === 1) isUrgent = true
       else if (this.#mayWaitForTick(route)) this.#hasStaleVoters = true
       else if (!this.#isPublishDue) {
@@ -120,6 +135,7 @@ export class RoleTracker {
       }
     }
     if (isUrgent) this.#publish(hasNewRoutes)
+    return hasLooked
   }
 
   /**
@@ -269,6 +285,20 @@ export class RoleTracker {
     if (shard === undefined) return pool.upLink(nodeId)?.isStalled(clock.monotonicMs()) === false
     return shard.state.configuration.voters.some((voter) => voter === host.links.memberAt(nodeId))
   }
+}
+
+/** The guess at a likely primary depends on the time, and is left to the ticks. */
+function assertUnchanged(route: ShardRoute): void {
+  const { decided } = route
+  if ((route.isLed || route.followedId !== undefined) && route.update())
+    assertionFailed('The decision of a route must be current.', {
+      kept: describe(decided),
+      fresh: describe(route.decided),
+    })
+}
+
+function describe({ slots, ...decision }: ShardRole): string {
+  return JSON.stringify(decision)
 }
 
 function isServing(route: Published | undefined): boolean {

@@ -11,6 +11,8 @@
  *
  * A replica may still serve reads under a lease of the previous primary. A new primary therefore stays in PENDING until every
  * such replica has acknowledged the new term, or until that lease must have ended.
+ *
+ * Ordinary writes change none of this, so the decision is kept until the shard's revision changes (`mayHaveChanged`).
  */
 
 import type { ShardId } from '../../../raft/descriptor.ts'
@@ -60,6 +62,10 @@ export class ShardRoute {
   #parentPrimaryId: string | undefined
   /** The list from which `voterIds` was derived. */
   #voters: readonly string[] | undefined
+  /** `ShardState.revision` at the last update. */
+  #revision = -1
+  /** This node is the primary, and is waiting for something that any message, or mere time, may bring. */
+  #isWaiting = false
 
   /** `former` is the route that had the first of these slots. */
   constructor(deps: ShardRouteDeps, id: ShardId, slots: SlotSet, shard?: Shard, former?: ShardRoute) {
@@ -90,7 +96,12 @@ export class ShardRoute {
     return this.#primary !== null || (this.shard !== undefined && this.shard.primary !== null)
   }
 
-  /** Returns true if anything has changed. It allocates nothing otherwise, as long as the primary is known. */
+  /** Whether appends, acks or a flush may have changed the decision. All other events are followed by an update anyway. */
+  get mayHaveChanged(): boolean {
+    return this.#isWaiting || (this.shard !== undefined && this.shard.state.revision !== this.#revision)
+  }
+
+  /** Returns true if anything has changed. */
   update(): boolean {
     const { selfId } = this.#deps
     const { shard } = this
@@ -110,6 +121,8 @@ export class ShardRoute {
     const isWritePaused = role === SERVING && obstacle !== null
     const lacksWriteQuorum = isWritePaused && obstacle !== 'backpressure'
     const lacksVoter = primary !== null && !primary.areAllVotersReplicating
+    this.#revision = shard?.state.revision ?? 0
+    this.#isWaiting = primary !== null && (role !== SERVING || obstacle !== null || primary.hasSync)
 
     const last = this.decided
     const isUnchanged =

@@ -6,21 +6,34 @@ import type { Payload } from '../../../raft/store.ts'
 import { assertionFailed } from '../../../runtime/assertion.ts'
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 
+export const NO_BYTES = withView(Buffer.alloc(0))
+
 export class PayloadSpan implements Payload {
-  readonly bytes: Buffer
-  readonly start: number
-  readonly length: number
+  bytes: Buffer
+  start: number
+  end: number
+  length: number
   /** Its entry has been trimmed, so the bytes may belong to another by now (log-storage.ts). */
   isReleased = false
 
   constructor(bytes: Buffer, start: number, length: number) {
     this.bytes = bytes
     this.start = start
+    this.end = start + length
     this.length = length
   }
 
-  get end(): number {
-    return this.start + this.length
+  /** Only for a span that its owner reuses, and lends for the duration of a call. */
+  set(bytes: Buffer, start: number, length: number): void {
+    this.bytes = bytes
+    this.start = start
+    this.end = start + length
+    this.length = length
+  }
+
+  clear(): void {
+    this.bytes = NO_BYTES
+    this.start = this.end = this.length = 0
   }
 }
 

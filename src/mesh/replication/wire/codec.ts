@@ -15,15 +15,18 @@ export function reject(input: ByteReader): void {
   input.position = input.end
 }
 
+/** Reads a non-negative safe integer from bytes that the caller has already skipped. */
+export function countAt(input: ByteReader, at: number): number {
+  const value = input.view.getFloat64(at, true)
+  if (!Number.isSafeInteger(value) || value < 0) reject(input)
+  // V8 stores small integers inline, but boxes what it has read as a double.
+  return value < 2 ** 30 ? value | 0 : value
+}
+
 /** A non-negative safe integer. */
 export const count: Codec<number> = {
   write: (out, value) => out.f64(value),
-  read(input) {
-    const value = input.f64()
-    if (!Number.isSafeInteger(value) || value < 0) reject(input)
-    // V8 stores small integers inline, but boxes what it has read as a double.
-    return value < 2 ** 30 ? value | 0 : value
-  },
+  read: (input) => (input.skip(8) ? countAt(input, input.position - 8) : 0),
 }
 
 export const u32: Codec<number> = { write: (out, value) => out.u32(value), read: (input) => input.u32() }

@@ -8,11 +8,6 @@ import { PayloadSpan } from '../store/payload-span.ts'
 /** Offsets in a batch are signed 32-bit integers. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1
 
-/** Takes the fields of a `shard` frame. A message that fits one frame has the serial number 0. */
-export function isFragment([, , , , serial]: readonly unknown[]): boolean {
-  return serial !== 0
-}
-
 export class Fragments {
   #lastSent = 0
   #serial = 0

@@ -42,11 +42,12 @@ import { PARTIAL_TERM } from '../../../store/slices/slice-effect.ts'
 import { isBatch } from '../store/batch-layout.ts'
 import { ORDER_COUNT, ORDER_KEY } from '../store/database-order.ts'
 import { readEffect } from '../store/encoded-effect.ts'
-import { PayloadSpan, spanOf } from '../store/payload-span.ts'
+import { NO_BYTES, PayloadSpan, spanOf } from '../store/payload-span.ts'
 import {
   type Codec,
   checked,
   count,
+  countAt,
   flag,
   list,
   mapped,
@@ -195,22 +196,48 @@ const anyEntry = union<Entry, 'kind'>('kind', {
 /** The number of the variant `batch`. */
 const BATCH = 0
 
+/** Its number, term, index and length. */
+const BATCH_HEAD_BYTES = 1 + 4 + 8 + 4
+
+export interface BatchEntry {
+  readonly kind: 'batch'
+  readonly bytes: PayloadSpan
+  term: number
+  index: number
+}
+
+export function createBatchEntry(): BatchEntry {
+  return { kind: 'batch', bytes: new PayloadSpan(NO_BYTES, 0, 0), term: 0, index: 0 }
+}
+
 /** Batches are written out by hand, because the generic code is several times slower. */
 export const entry: Codec<Entry> = {
   write(out, value) {
     if (value.kind !== 'batch') return anyEntry.write(out, value)
-    out.u8(BATCH)
-    out.u32(value.term)
-    out.f64(value.index)
-    batch.write(out, value.bytes)
+    const { bytes, end, length, start } = spanOf(value.bytes)
+    const at = out.extend(BATCH_HEAD_BYTES)
+    const { view } = out
+    view.setUint8(at, BATCH)
+    view.setUint32(at + 1, value.term, true)
+    view.setFloat64(at + 5, value.index, true)
+    view.setUint32(at + 13, length, true)
+    out.raw(bytes, start, end)
   },
-  read(input) {
-    if (input.bytes[input.position] !== BATCH) return anyEntry.read(input)
-    input.u8()
-    const term = input.u32()
-    const index = count.read(input)
-    return { kind: 'batch', bytes: batch.read(input), term, index }
-  },
+  read: (input) => readEntry(input, createBatchEntry()),
+}
+
+/** Reads a batch into `target`, which then refers to the input. Other entries are new objects. */
+export function readEntry(input: ByteReader, target: BatchEntry): Entry {
+  const { bytes, position: at, view } = input
+  if (bytes[at] !== BATCH) return anyEntry.read(input)
+  if (!input.skip(BATCH_HEAD_BYTES)) return target
+  target.term = view.getUint32(at + 1, true)
+  target.index = countAt(input, at + 5)
+  const length = view.getUint32(at + 13, true)
+  if (!input.skip(length)) return target
+  target.bytes.set(bytes, at + BATCH_HEAD_BYTES, length)
+  if (!isBatch(target.bytes)) reject(input)
+  return target
 }
 
 /** No primary has term 0. */
@@ -259,7 +286,8 @@ const syncResult: Codec<SyncReply['result']> = {
   read: (input) => (flag.read(input) ? syncEnd.read(input) : needs.read(input)),
 }
 
-const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
+/** Appends and acks are in append-codec.ts. */
+export const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
   withdraw: {},
   'take-over': {},
   outdated: {},
@@ -284,54 +312,3 @@ const rareBody = union<Exclude<Body, Append | Ack>, 'type'>('type', {
   check: { round: count, position, keys: nullable(list(key)) },
   'check-reply': { round: count, checksum: nullable(count) },
 })
-
-export const [APPEND, ACK] = [0, 1]
-const RARE = 2
-
-/** Every write takes an append and an ack, so these are written out by hand too. */
-export const body: Codec<Body> = {
-  write(out, value) {
-    if (value.type === 'append') {
-      out.u8(APPEND)
-      out.f64(value.sequence)
-      out.u32(value.previous.term)
-      out.f64(value.previous.index)
-      out.f64(value.replicatedIndex)
-      flag.write(out, value.isClaim)
-      entries.write(out, value.entries)
-    } else if (value.type === 'ack') {
-      out.u8(ACK)
-      out.f64(value.sequence)
-      out.u32(value.position.term)
-      out.f64(value.position.index)
-      flag.write(out, value.isAccepted)
-      flag.write(out, value.isWhole)
-    } else {
-      out.u8(RARE)
-      rareBody.write(out, value)
-    }
-  },
-  read(input) {
-    const tag = input.u8()
-    if (tag > ACK) return rareBody.read(input)
-    const sequence = count.read(input)
-    const last = { term: input.u32(), index: count.read(input) }
-    if (tag === ACK)
-      return {
-        type: 'ack',
-        sequence,
-        position: last,
-        isAccepted: flag.read(input),
-        isWhole: flag.read(input),
-      }
-    const replicatedIndex = count.read(input)
-    return {
-      type: 'append',
-      sequence,
-      previous: last,
-      replicatedIndex,
-      isClaim: flag.read(input),
-      entries: entries.read(input),
-    }
-  },
-}

@@ -53,7 +53,8 @@ export class LogWriter implements EffectRoute {
    * the request's messages and for a rollback, which need not follow a write.
    */
   requestSlot = -1
-  #leaseHolders: LeaseHolders | null = null
+  /** Set while replicas hold leases. */
+  leaseHolders: LeaseHolders | null = null
   readonly #deps: LogWriterDeps
   /** Parallel to `shards.all`. */
   #byShard: (OpenBatch | undefined)[] = []
@@ -63,17 +64,6 @@ export class LogWriter implements EffectRoute {
   constructor(deps: LogWriterDeps) {
     this.#deps = deps
     this.messages = new LoggedMessages(this, deps.wake)
-  }
-
-  /** Set while replicas hold leases. */
-  get leaseHolders(): LeaseHolders | null {
-    return this.#leaseHolders
-  }
-
-  /** A leadership transfer may be waiting for the last lease to end. */
-  set leaseHolders(leaseHolders: LeaseHolders | null) {
-    this.#leaseHolders = leaseHolders
-    this.#deps.wake()
   }
 
   get soleBatch(): OpenBatch | undefined {
@@ -302,7 +292,7 @@ export class LogWriter implements EffectRoute {
     } else {
       // The router prevents this, but DEBUG commands bypass it. No other copy will ever have these changes.
       this.counters.strayWrites++
-      shard.state.isWhole = false
+      shard.state.markDamaged()
     }
     out.clear()
     messages.out.clear()

@@ -32,6 +32,8 @@ export interface MeshEvictionDeps {
   /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
   isPeerAlive(peerId: string): boolean
   wake(): void
+  /** Queues the open writes for the replicas. */
+  sendWrites(): void
 }
 
 /** Several owners may ask a primary to free the same memory concurrently. Small batches limit over-eviction. */
@@ -70,7 +72,10 @@ export class MeshEviction implements RemoteEvictor {
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
       const [bytes] = fields
       const slots = this.#slotsSharedWith(from.peer.id)
-      from.reply(correlation, [eviction.evictFor(slots, bytes)])
+      const evicted = eviction.evictFor(slots, bytes)
+      // A peer that had the reply before the deletions would ask again.
+      deps.sendWrites()
+      from.reply(correlation, [evicted])
     })
     this.#topic = deps.announcements.register('space', {
       describe: () => [this.#isFull, this.#isDiskFull],

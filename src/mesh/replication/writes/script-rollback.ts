@@ -69,7 +69,7 @@ export class ShardRollback implements Rollback {
       else state.host.store.remove(effect.key)
     }
     out.clear()
-    state.isWhole = false
+    state.markDamaged()
     // The sync that follows repairs what is missing in memory, so the same must be missing on disk.
     for (const database of flushedDatabases) node.space.journal?.onFlushed(database, node.space.hlc.last)
     onRolledBack()

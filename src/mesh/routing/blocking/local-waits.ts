@@ -228,6 +228,7 @@ export class LocalWaits {
       // The reply occupies memory while it waits for the commit.
       this.replies.onReply(wait, wait.session.writer.length)
       this.#served.push([wait, waitId])
+      this.#deps.wake()
       this.#sendServing(peerId, waitId)
     }
     wait.onBlocked = () =>

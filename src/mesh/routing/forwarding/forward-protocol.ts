@@ -88,6 +88,7 @@ export interface ProtocolDeps {
   readonly heldLeases: HeldLeases
   readonly tracer: ForwardTracer | null
   wake(): void
+  wakeForwards(): void
   /** Calls `run` after the current event loop iteration, once no long-running script is active. */
   soon(run: () => void): void
 }
@@ -210,11 +211,11 @@ export class ForwardProtocol {
   }
 
   #makeForwards(deps: ProtocolDeps, fencing: Fencing): Forwards {
-    const { clock, node, pool, replicaView, roles, selfId, tracer, wake } = deps
+    const { clock, node, pool, replicaView, roles, selfId, tracer, wakeForwards } = deps
     return new Forwards({
       clock,
       tracer,
-      wake,
+      wake: wakeForwards,
       fencing,
       resolver: this.resolver,
       pausableMs: deps.clock.pausableMs,

@@ -7,7 +7,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import zlib from 'node:zlib'
-import type { FindValues } from '../../../../src/transport/compression.ts'
 import { type VerbSpec, verbs } from '../../../../src/transport/verbs.ts'
 import {
   keyAt,
@@ -159,13 +158,13 @@ test('a link compresses each large value separately in requests, replies, replic
 test('a fragment of a consensus message is not compressed, because a value in it could pose as a message', () => {
   const mesh = threeNodes({ placement: 'single-primary', 'link-compression': 'all' })
   const primary = mesh.up.find((node) => node.mesh.replication.host.shards.sole!.primary !== null)!
-  const inFrames = primary.mesh.pool.context.identity.compression!.inFrames as Map<VerbSpec, FindValues>
-  const findValues = inFrames.get(verbs.shard)!
-  const counts = { whole: 0, fragment: 0 }
-  inFrames.set(verbs.shard, (body, _onValue, fields) => {
-    findValues(body, () => counts.whole++, fields)
-    findValues(body, () => counts.fragment++, fields.with(4, 1))
-  })
-  assert.equal(call(mesh, primary, 'SET', 'key', 'x'.repeat(3000)), 'OK')
-  assert.deepEqual(counts, { whole: 2, fragment: 0 })
+  const { counters } = primary.mesh.pool.context
+  const savedBytesOf = (fragmentBytes: number): number => {
+    const { bytesSaved } = counters
+    primary.mesh.replication.host.links.limits.fragmentBytes = fragmentBytes
+    assert.equal(call(mesh, primary, 'SET', 'key', 'x'.repeat(30_000)), 'OK')
+    return counters.bytesSaved - bytesSaved
+  }
+  assert.ok(savedBytesOf(100_000) > 0)
+  assert.equal(savedBytesOf(10_000), 0)
 })

@@ -56,7 +56,7 @@ test('a full node requests the eviction of no more memory than it needs', () => 
     const usedBytes = node.space.usedBytes()
     assert.ok(
       usedBytes <= settings.maxmemoryBytes && usedBytes > settings.maxmemoryBytes * 0.8,
-      `${usedBytes}`,
+      `${usedBytes} of ${settings.maxmemoryBytes}`,
     )
   }
 })

@@ -17,6 +17,7 @@ function filled(mode = { isSinglePrimary: false }): MeshHarness {
 test('FLUSHALL empties every node, copies included', () => {
   const harness = filled()
   assert.equal(harness.nodes[1]!.client().request('FLUSHALL'), '+OK\r\n')
+  harness.awaitReplicas()
   for (const node of harness.nodes) assert.equal(node.keyCount, 0)
 })
 

@@ -11,7 +11,7 @@ import { Node } from '../../../../src/node/standalone/node.ts'
 import type { MeshNodePorts } from '../../../../src/node/wiring/base.ts'
 import { MeshNode } from '../../../../src/node/wiring/mesh-node.ts'
 import { loadEngine } from '../../../../src/process/lua.ts'
-import type { Message } from '../../../../src/raft/messages.ts'
+import { copyOf, type Message, type ShardMessage } from '../../../../src/raft/messages.ts'
 import type { Shard } from '../../../../src/raft/shard.ts'
 import type { NodePorts } from '../../../../src/redis/session/node-state.ts'
 import type { Session } from '../../../../src/redis/session/session.ts'
@@ -26,7 +26,12 @@ const CLIENT_PORT = 6379
 const BUS_PORT = 16_379
 
 /** `dropsFramesTo` spares gossip, and `#filterShardMessages` decides on the messages of the shards. */
-const UNFILTERED_VERBS = new Set<number>([verbs.gossip.number, verbs.shard.number, verbs.shardCheck.number])
+const UNFILTERED_VERBS = new Set<number>([
+  verbs.gossip.number,
+  verbs.shard.number,
+  verbs.shardFragment.number,
+  verbs.shardCheck.number,
+])
 
 export class HarnessNode {
   readonly id: string
@@ -59,7 +64,11 @@ export class HarnessNode {
     assert.deepEqual(errors, [])
     const log = new Log({ sink() {}, nowMs: ports.wallMs })
     this.node = new Node(config, log, nodePortsOf(ports, random), String(seed).repeat(40))
-    this.mesh = new MeshNode(this.node, { ...meshSettings(config, id, CLIENT_PORT, id), id }, ports)
+    this.mesh = new MeshNode(
+      this.node,
+      { ...meshSettings(config, id, CLIENT_PORT, id), id },
+      { ...ports, checksDerivedState: true },
+    )
     this.#filterFrames()
     this.#filterShardMessages()
     this.listen()
@@ -145,7 +154,7 @@ export class HarnessNode {
     this.#harness.network.listen(this.address, (wire, remote) => this.#gated(this.pool.accept(wire, remote)))
   }
 
-  /** Runs the timers that became due while this node was frozen. */
+  /** Runs the timers and reads that became due while this node was frozen. */
   thaw(): void {
     for (const run of this.#overdue.splice(0)) this.#after(0, run)
   }
@@ -208,7 +217,8 @@ export class HarnessNode {
           // A socket reuses its read buffer. Overwrite it to catch code that keeps a reference.
           chunk.fill(0xff)
         }
-        if (this.#heldInput === undefined) arrive()
+        if (!this.isAlive) this.#overdue.push(arrive)
+        else if (this.#heldInput === undefined) arrive()
         else this.#heldInput.push(arrive)
       },
       onDrain: () => events.onDrain(),
@@ -237,8 +247,8 @@ export class HarnessNode {
       const body = message.type === 'shard' ? message.body : undefined
       if (body?.type === 'ack') {
         const held = this.#harness.node(peer.nodeId).#heldAcksFor(message)
-        const copy = { ...envelope }
-        if (held !== undefined) return void held.push(() => send(peer, message, copy))
+        const copies = [copyOf(message as ShardMessage), { ...envelope }] as const
+        if (held !== undefined) return void held.push(() => send(peer, ...copies))
       } else if (this.dropsFramesTo.has(peer.nodeId)) return
       if (body?.type === 'append' && body.entries.length > 0 && this.dropsEntriesTo.has(peer.nodeId)) return
       send(peer, message, envelope)
