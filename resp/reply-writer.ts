@@ -268,7 +268,7 @@ export class ReplyWriter {
 
   /** Empties the writer. Pass `canReuse` only if the socket no longer references the slab. */
   reset(canReuse: boolean): void {
-    if (canReuse) this.#slabs.release(this.bytes)
+    if (canReuse && this.bytes !== EMPTY_BUFFER) this.#slabs.release(this.bytes)
     this.bytes = EMPTY_BUFFER
     this.length = 0
   }

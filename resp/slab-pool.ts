@@ -46,7 +46,9 @@ export class SlabPool {
 
   /** Returns a slab or a larger buffer to its pool; slabs beyond the limit are left to the garbage collector. */
   release(slab: Buffer): void {
-    for (const { bytes, free } of this.#sizeClasses) if (slab.length === bytes) return free.release(slab)
+    const classes = this.#sizeClasses
+    for (let at = 0; at < classes.length; at++)
+      if (slab.length === classes[at]!.bytes) return classes[at]!.free.release(slab)
     releaseLarge(slab)
   }
 }
