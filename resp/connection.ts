@@ -134,6 +134,8 @@ export interface ConnectionContext {
   readonly memory: ClientMemory
   readonly turns: TurnScheduler
   readonly clock: { nowMs(): number }
+  /** See `ServerOptions.hasDeferredWork`. */
+  readonly hasDeferredWork?: (() => boolean) | undefined
 }
 
 export class Connection implements AccountOwner, PermitWaiter {
@@ -257,7 +259,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     return this.#sinkBytes > 0
   }
 
-  /** With `isOnlySender`, the replies to this chunk are sent as soon as they are complete, even within this call. */
+  /** With `isOnlySender`, the replies to this chunk may be sent as soon as they are complete, even within this call. */
   onChunk(chunk: Buffer, nowMs: number, length = chunk.length, isOnlySender = false): void {
     this.#nowMs = nowMs
     this.lastActiveMs = nowMs
@@ -459,8 +461,9 @@ export class Connection implements AccountOwner, PermitWaiter {
   /** Call when a turn has ended or a placeholder was filled. */
   #sendReplies(): void {
     const isComplete = this.pending.openCount === 0
-    if (isComplete && this.#repliesAtOnce && !this.isRunning && this.#pauseFlags === 0) {
-      this.#repliesAtOnce = false
+    const isAwaited = isComplete && this.#repliesAtOnce && !this.isRunning && this.#pauseFlags === 0
+    if (isComplete) this.#repliesAtOnce = false
+    if (isAwaited && this.#context.hasDeferredWork?.() !== true) {
       this.isCorked = false
       this.flush()
     } else if (isComplete || this.pending.hasReleasable) this.#scheduleFlush()

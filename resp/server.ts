@@ -45,6 +45,11 @@ export interface ServerOptions {
   clock: { nowMs(): number }
   socketIo?: SocketIo
   onConnection(connection: Connection): ConnectionHandler
+  /**
+   * Whether the application has scheduled work for the end of this event loop iteration, such as telling other servers of a request.
+   * No reply then overtakes that work, not even that of a lone client.
+   */
+  hasDeferredWork?(): boolean
   /** Allocates connection ids, for listeners that share an id space. */
   nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
@@ -168,6 +173,7 @@ class Listener implements RunningServer {
       memory: options.memory ?? new ClientMemory(),
       turns: this.#turns,
       clock: options.clock,
+      hasDeferredWork: options.hasDeferredWork,
     }
     this.#sinks = new Set()
     this.#unauthenticated = new Set()

@@ -456,7 +456,7 @@ function logHttpAddress(
 function listen(
   node: Node,
   hosts: readonly string[],
-  { guard }: TimerGroup,
+  timers: TimerGroup,
   onError: OnError,
 ): Promise<RunningServer> {
   const { config } = node.state
@@ -476,7 +476,8 @@ function listen(
     ...(hosts.every(isLoopback)
       ? {}
       : { accept: (from) => (isOwnAddress(from) ? undefined : protectedModeError(node.state)) }),
-    guard,
+    hasDeferredWork: () => timers.soonCount > 0,
+    guard: timers.guard,
     onError,
   }).catch(rethrowWithAdvice('for clients: choose another --port'))
 }

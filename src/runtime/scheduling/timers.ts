@@ -51,6 +51,8 @@ function fireBucket(dueMs: number): void {
 export class TimerGroup {
   readonly #waiting = new Set<Timer>()
   #isClosed = false
+  /** Calls of `soon` whose callbacks have not started yet. */
+  soonCount = 0
   /** The error guard, exposed for wrapping the node's other callbacks. */
   readonly guard: Guard
   readonly #run: (run: () => void) => void
@@ -61,7 +63,15 @@ export class TimerGroup {
   }
 
   /** Calls `run` at the end of this event loop iteration. */
-  readonly soon = (run: () => void): void => void setImmediate(this.#run, run)
+  readonly soon = (run: () => void): void => {
+    this.soonCount++
+    setImmediate(this.#runSoon, run)
+  }
+
+  readonly #runSoon = (run: () => void): void => {
+    this.soonCount--
+    this.#run(run)
+  }
 
   readonly after = (delayMs: number, run: () => void): Timer => {
     const timer = after(delayMs, () => this.#waiting.delete(timer) && this.#run(run))

@@ -42,7 +42,7 @@ class FakeSink implements Sink {
 }
 
 /** With `keeps`, output may be delayed until `moments.pass()` is called. */
-export function createHarness({ keeps = false, memory = new ClientMemory() } = {}) {
+export function createHarness({ keeps = false, memory = new ClientMemory(), hasDeferredWork = false } = {}) {
   let wakes = 0
   const moments = {
     requests: 0,
@@ -68,6 +68,7 @@ export function createHarness({ keeps = false, memory = new ClientMemory() } = {
     memory,
     turns,
     clock,
+    hasDeferredWork: () => hasDeferredWork,
   }
   let nextId = 1
   const join = () => {

@@ -39,6 +39,16 @@ test('the only active client gets pending replies as soon as the last is known, 
   assert.deepEqual(sink.sent.slice(1), ['+a\r\n+b\r\n'])
 })
 
+test('the replies of the only active client do not overtake work that waits for the end of the iteration', () => {
+  const { join, runTurns } = createHarness({ hasDeferredWork: true })
+  const { read, sink } = join()
+  read('PING\r\n')
+  read('PING\r\n')
+  assert.deepEqual(sink.sent, [])
+  runTurns()
+  assert.deepEqual(sink.sent, ['+PONG\r\n+PONG\r\n'])
+})
+
 test('only a turn with several requests is scanned, from its first request on', () => {
   const { handler, say } = createHarness().join()
   const scannedCounts: number[] = []
