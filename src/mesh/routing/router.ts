@@ -297,6 +297,7 @@ export class Router implements RequestRouter {
   }
 
   onTurnStart(): void {
+    this.#deps.heldLeases.isCopyChecked = false
     // The roles, and the record of what a long script has written, must stay as they are until it ends.
     if (this.#deps.call.node.scripting.long !== null) return
     const { call, primaryLease, grantedLeases } = this.#deps
@@ -614,7 +615,7 @@ export class Router implements RequestRouter {
     }
     // Writes wait for a replica that holds a lease, but never for a cache.
     const isFill = this.#isCacheMiss(session, spec, args)
-    if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
+    if (!isFill && !session.isReadonly && this.leaseReads.tryAdmit(session, spec, args, slot)) return true
     if (!forwards.hasCapacity(args.requestEnd - args.requestStart, session)) {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }

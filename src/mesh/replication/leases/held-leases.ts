@@ -81,6 +81,9 @@ export class HeldLease {
 export class HeldLeases {
   /** Reflects the `replica-leases` directive. */
   isOn = false
+  /** Cleared before each turn. The copy and its primary do not change within one, so only its first read checks them. */
+  isCopyChecked = false
+  #isCopyCurrent = false
   readonly #deps: HeldLeasesDeps
   /** Leases exist only in single-primary mode, so there is at most one. */
   #lease: HeldLease | undefined
@@ -108,19 +111,28 @@ export class HeldLeases {
     { nowMs: wallMs }: { readonly nowMs: number },
     isFirstKey: boolean,
   ): HeldLease | undefined {
-    const { replicaView, roles } = this.#deps
-    const primaryId = roles.primaryId(slot)!
-    if (this.#lease?.primaryId !== primaryId) this.end()
-    const lease = (this.#lease ??= new HeldLease(primaryId))
+    const { replicaView } = this.#deps
+    const lease = this.isCopyChecked ? this.#lease! : this.#checkCopy(slot)
     // A wall clock step in either direction invalidates the expiry margin.
     const isValid = nowMs < lease.untilMs && Math.abs(wallMs - lease.sentWallMs) < VALID_MS
     const isVisible =
       replicaView.lastChangeIndexes[slot]! <= lease.visibleIndex && lease.unknownUpTo <= lease.visibleIndex
     if (isFirstKey && (isVisible || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
-    if (!isValid || !isVisible || replicaView.primaryOf(slot) !== primaryId) return undefined
+    return isValid && isVisible && this.#isCopyCurrent ? lease : undefined
+  }
+
+  /** Returns the lease from the slot's primary, valid or not. With a single shard, the result holds for every slot. */
+  #checkCopy(slot: number): HeldLease {
+    const { replicaView, roles } = this.#deps
+    const primaryId = roles.primaryId(slot)!
+    if (this.#lease?.primaryId !== primaryId) this.end()
+    const lease = (this.#lease ??= new HeldLease(primaryId))
     const lacksEntry = lease.missingIndex !== 0 && lease.missingIndex > replicaView.receivedUpTo(primaryId)
-    return replicaView.isReadable(slot) && !lacksEntry ? lease : undefined
+    this.#isCopyCurrent =
+      replicaView.followsInAllSlots(primaryId) && replicaView.isReadable(slot) && !lacksEntry
+    this.isCopyChecked = true
+    return lease
   }
 
   /** Records a local read of the key, to be reported to the primary. */
@@ -148,6 +160,7 @@ export class HeldLeases {
     const lease = this.#lease
     if (lease === undefined || (primaryId !== undefined && lease.primaryId !== primaryId)) return
     this.#lease = undefined
+    this.isCopyChecked = false
     this.#sendTouched(lease)
   }
 

@@ -37,16 +37,21 @@ export class LeaseReads {
     this.#deps = deps
   }
 
-  /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
-  tryAdmit(session: Session, spec: CommandSpec, args: Args): boolean {
+  /** Whether the request can be served locally now. Another node is the primary of all its keys, one of which is in `slot`. */
+  tryAdmit(session: Session, spec: CommandSpec, args: Args, slot: number): boolean {
     const { call, forwards, heldLeases } = this.#deps
     if (spec.replicaRead === undefined || !heldLeases.isOn || session.readLevel !== 'one') return false
     if (spec.mayWait(args) || forwards.mayHavePending(clientNumberOf(session))) return false
     const touches = spec.replicaRead === 'touches' && !session.isNoTouch
     const positions = this.#positions
     spec.keysOf(call, args, positions)
-    for (let i = 0; i < positions.length; i++)
-      if (!this.#tryAdmitKey(session, args, positions[i]!, touches, i === 0)) return false
+    for (let i = 0; i < positions.length; i++) {
+      const at = positions[i]!
+      const keySlot = spec.hasOneKey
+        ? slot
+        : call.space.lookAhead.slotOf(args.bytes, args.starts[at]!, args.ends[at]!)
+      if (!this.#tryAdmitKey(session, args, at, keySlot, touches, i === 0)) return false
+    }
     this.count++
     return true
   }
@@ -55,6 +60,7 @@ export class LeaseReads {
     session: Session,
     { bytes, ends, starts }: Args,
     at: number,
+    slot: number,
     touches: boolean,
     isFirst: boolean,
   ): boolean {
@@ -63,13 +69,10 @@ export class LeaseReads {
     const database = space.databaseMap[session.database]!
     const start = starts[at]!
     const end = ends[at]!
-    const slot = space.lookAhead.slotOf(bytes, start, end)
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot) || forwards.isWriting(slot)) return false
     const granted = heldLeases.admit(slot, primaryLease, call, isFirst)
     if (granted === undefined) return false
-    space.ignoresExpiry = true
-    const ref = space.peek(database, bytes, start, end)
-    space.ignoresExpiry = false
+    const ref = space.findStored(database, bytes, start, end)
     const expiryMs = ref === 0 ? space.expiries.lastExpiredMs[slot]! : space.entries.expiryOf(ref)
     if (Math.abs(expiryMs - nowMs) <= granted.expiryMarginMs) return false
     const fieldExpiryMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
