@@ -190,12 +190,16 @@ export class TurnBarriers {
       return null
     // A forwarded request that blocks would hold up all others in its frame.
     if (call.spec.mayWait(args)) return null
-    const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
+    // A string is the cheapest copy, and few requests are ever retried.
+    const raw = args.bytes.toString('latin1', args.requestStart, args.requestEnd)
     const slot = this.#keys.count === 0 ? 0 : this.#keys.slots[0]!
-    const item = populateItem(newItem(), session, slot, call.spec.mayWrite(args))
+    const isWrite = call.spec.mayWrite(args)
+    const clientFlags = clientFlagsOf(session)
+    const { requestCount } = session
     return (turn) => {
-      if (session.requestCount !== item.request) return false
-      forwards.retry({ ...item, receiver: turn }, this.#deps.selfId, raw)
+      if (session.requestCount !== requestCount) return false
+      const item = { ...populateItem(newItem(), session, slot, isWrite), clientFlags, receiver: turn }
+      forwards.retry(item, this.#deps.selfId, Buffer.from(raw, 'latin1'))
       return true
     }
   }
