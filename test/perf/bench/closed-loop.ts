@@ -10,6 +10,8 @@ import tls from 'node:tls'
 
 export interface Lane {
   readonly port: number
+  /** Default: 127.0.0.1. */
+  readonly host?: string
   /** If set, the lane uses TLS and trusts this certificate. */
   readonly ca?: Buffer
   /** A request that is sent once after connecting. The reply must be OK. */
@@ -97,7 +99,7 @@ class Runner {
   constructor(lane: Lane) {
     this.#lane = lane
     const onread = { buffer: Buffer.allocUnsafe(READ_BYTES), callback: this.#onRead.bind(this) }
-    const options = { port: lane.port, host: '127.0.0.1', noDelay: true, onread }
+    const options = { port: lane.port, host: lane.host ?? '127.0.0.1', noDelay: true, onread }
     this.#socket = lane.ca ? tls.connect({ ...options, ca: lane.ca }).setNoDelay() : net.connect(options)
     this.ready = new Promise((resolve, reject) => {
       this.onFailed = reject

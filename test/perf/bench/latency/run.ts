@@ -10,12 +10,13 @@ import { ROOT } from '../../../support/repository.ts'
 import { writeSection } from '../page.ts'
 import { latencyChartOf } from './chart.ts'
 import { measureDirectRouting } from './direct-routing.ts'
+import { measureLeases } from './leases.ts'
 import { measurePipelines } from './pipelines.ts'
 import { withRegions } from './regions.ts'
 import { measureTargets } from './targets.ts'
 import { formatZipf, measureZipf } from './zipf.ts'
 
-const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct'] as const
+const PARTS = ['targets', 'pipelines', 'zipf-80', 'zipf-1', 'direct', 'leases-0', 'leases-1'] as const
 type Part = (typeof PARTS)[number]
 
 const CHART = 'images/latency.svg'
@@ -62,4 +63,6 @@ export async function measureLatency(options: LatencyOptions): Promise<void> {
       publish('zipf-1', formatZipf(await measureZipf(regions, seconds))),
     )
   if (isWanted('direct')) publish('direct', await measureDirectRouting(scale))
+  if (isWanted('leases-0')) publish('leases-0', await measureLeases(0, scale))
+  if (isWanted('leases-1')) publish('leases-1', await measureLeases(1, scale))
 }
