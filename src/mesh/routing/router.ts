@@ -159,15 +159,6 @@ export class Router implements RequestRouter {
   }
 
   route(session: Session, spec: CommandSpec, args: Args): boolean {
-    if (!session.isReadonly || !isWriteRequest(session, spec, args)) return this.#route(session, spec, args)
-    const replyOffset = session.writer.length
-    if (this.#route(session, spec, args)) return true
-    // The write has gone to another node, whole or in part. `Session.isReadonly` says why that ends READONLY.
-    if (this.hasTakenOver(session, replyOffset)) session.isReadonly = false
-    return false
-  }
-
-  #route(session: Session, spec: CommandSpec, args: Args): boolean {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return this.#refuse(session, NOT_RETRIED)
     if (session.isForwarded && this.#isFencedByTerm(session, spec, args)) return this.#refuse(session, FENCED)
     if (this.#cache.isOn && this.#tryHit(session, spec, args)) return false
@@ -366,8 +357,9 @@ export class Router implements RequestRouter {
   }
 
   forgetWritten(): void {
-    this.#deps.logWriter.forgetTouched()
-    this.#deps.readRounds.forget()
+    const { logWriter, readRounds } = this.#deps
+    if (logWriter.hasTouched) logWriter.forgetTouched()
+    if (readRounds.hasNoted) readRounds.forget()
   }
 
   /** A node that has yet to find its peers would publish only to its own subscribers. */
@@ -676,11 +668,6 @@ function mustFollowEarlierRequests({ flags, followsEarlierRequests, group }: Com
   return (
     (flags & (ADMIN | WRITE)) !== 0 || group === 'scripting' || group === 'pubsub' || followsEarlierRequests
   )
-}
-
-function isWriteRequest({ transaction }: Session, spec: CommandSpec, args: Args): boolean {
-  if (spec.name !== 'exec' || transaction === null) return spec.mayWrite(args)
-  return transaction.some((queued, queuedArgs) => (queued as CommandSpec).mayWrite(queuedArgs))
 }
 
 /** False for commands without keys, such as PING, INFO and CONFIG. */

@@ -357,6 +357,8 @@ export class Dispatch {
     if (router.hasTakenOver(session, length)) {
       statistics.calls[spec.number]!++
       if (session.replyMode !== 'on') session.hasMutedForwards = true
+      // `Session.isReadonly` says why a write that has gone to another node, whole or in part, ends READONLY.
+      if (session.isReadonly && isWriteRequest(spec, args, transaction)) session.isReadonly = false
       if (session.tracker !== null) trackForwarded(this.#executor.call, session, spec, args, transaction)
       if (monitors.isWatched) this.#feedMonitors(session, spec, args, transaction)
     } else if (writer.length > length && writer.bytes[length] === ERROR_PREFIX) {
@@ -603,6 +605,11 @@ export class Dispatch {
 function reportsBusyPrimary(session: Session, spec: CommandSpec): boolean {
   if (session.isForwarded || (spec.flags & ALLOW_BUSY) !== 0) return false
   return spec.fullName === 'ping' || session.transaction !== null
+}
+
+function isWriteRequest(spec: CommandSpec, args: Args, transaction: Transaction | null): boolean {
+  if (spec.name !== 'exec' || transaction === null) return spec.mayWrite(args)
+  return transaction.some((queued, queuedArgs) => (queued as CommandSpec).mayWrite(queuedArgs))
 }
 
 /** Preserves CLIENT REPLY SKIP for a held request that will be dispatched again. */

@@ -52,6 +52,8 @@ interface EvictionDebt {
 }
 
 export class MeshEviction implements RemoteEvictor {
+  /** The number of peers that are out of memory or disk space. */
+  fullCount = 0
   readonly counters = { requested: 0 }
   pendingBytes = 0
   readonly #eviction: Eviction
@@ -105,13 +107,9 @@ export class MeshEviction implements RemoteEvictor {
     return this.#isFull || this.#isDiskFull
   }
 
-  get fullCount(): number {
-    return this.#full.size
-  }
-
   /** True if another owner of this slot is out of memory, or if every quorum includes a full disk. */
   isFullAt(slot: number): boolean {
-    if (this.#full.size === 0) return false
+    if (this.fullCount === 0) return false
     const peerIds = this.#deps.roles.peersOf(slot)
     let hasFullDisk = false
     let writableCount = 1
@@ -128,6 +126,7 @@ export class MeshEviction implements RemoteEvictor {
     const { disk } = this.#deps.node
     if (isOutOfMemory || isDiskFull) this.#full.set(peerId, isDiskFull)
     else this.#full.delete(peerId)
+    this.fullCount = this.#full.size
     if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
   }
 

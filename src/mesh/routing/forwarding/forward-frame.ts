@@ -164,6 +164,8 @@ export class Frame {
   readonly marks: LogMark[] = []
   markCount = 0
   readonly items: ForwardItem[] = []
+  /** Where each reply is in the reply frame, while that is being delivered. */
+  readonly replyEnds: number[] = []
   /** The encoded frame (forward-codec.ts). It gets its heads when it is closed, and its prefix when it is sent. */
   readonly body = new ByteWriter()
 

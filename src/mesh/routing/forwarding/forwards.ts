@@ -206,8 +206,6 @@ export class Forwards {
     }
     return attempt
   })
-  /** Pooled for reentrancy: a reply may resume its client, whose next request may synchronously complete another frame. */
-  readonly #ends = new ObjectPool<number[]>(1, () => [])
   readonly #numbers = new Correlations()
   readonly #pendingCounts = new Uint32Array(CLIENT_COUNTERS)
   readonly #pendingWriteCounts = new Uint32Array(CLIENT_COUNTERS)
@@ -549,10 +547,9 @@ export class Forwards {
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
     const { items } = frame
-    const pooledEnds = this.#ends.take()
     const ends =
       outcome.kind === 'reply'
-        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, pooledEnds)
+        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, frame.replyEnds)
         : undefined
     frame.hasReply = true
     if (ends === undefined) {
@@ -581,7 +578,6 @@ export class Forwards {
       }
       this.#complete(item, frame)
     }
-    this.#ends.release(pooledEnds)
     this.#finish(frame)
     this.fetcher.sendFetches()
   }
