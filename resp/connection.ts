@@ -100,6 +100,7 @@ export interface Schedulable {
   readonly id: number
   isDirty: boolean
   isCorked: boolean
+  readonly isStreaming: boolean
   readonly isRunning: boolean
   readonly pending: { readonly openCount: number; readonly hasReleasable: boolean }
   onTurn(nowMs: number): void
@@ -161,6 +162,8 @@ export class Connection implements AccountOwner, PermitWaiter {
   isDirty = false
   /** True while output is briefly delayed so that it can be sent together with pending replies. */
   isCorked = false
+  /** True if the latest requests arrived while earlier ones were still waiting for their replies. */
+  isStreaming = false
   isClosed = false
   readonly #context: ConnectionContext
   readonly #sink: Sink
@@ -266,6 +269,7 @@ export class Connection implements AccountOwner, PermitWaiter {
     this.bytesIn += length
     this.#context.stats.bytesIn += length
     if (this.isClosed || (this.#pauseFlags & CLOSING) !== 0) return
+    this.isStreaming = this.pending.openCount > 0
     this.#parser.feed(chunk, 0, length)
     this.#inProgress.onReceived(length)
     if (this.#pauseFlags === 0) this.#run(isOnlySender)

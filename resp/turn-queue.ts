@@ -4,7 +4,8 @@
  *
  * One waiting connection runs between network polls, so a pipeline of a million commands delays other clients by at
  * most one turn. A connection awaiting replies from other nodes is briefly corked (its output is held back), so that a
- * pipeline's replies go out in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules
+ * pipeline's replies go out in one write. A client that keeps sending meanwhile is not corked, because its replies may never be
+ * complete, and each would wait for the timeout. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules
  * `onCorkTimeout`.
  */
 
@@ -88,7 +89,7 @@ export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
       connection.isDirty = false
       if (connection.isRunning) continue
       const { pending } = connection
-      if (this.#wakeSoon === null || pending.openCount === 0) this.#send(connection)
+      if (this.#wakeSoon === null || pending.openCount === 0 || connection.isStreaming) this.#send(connection)
       else if (pending.hasReleasable) this.#cork(connection)
     }
   }

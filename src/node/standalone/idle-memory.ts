@@ -3,7 +3,7 @@
  * a node that goes idle after a few large requests would otherwise never shrink.
  *
  * Every CHECK_INTERVAL_MS, pooled buffers and store segments that were unused since the last check are released. If the
- * remaining off-heap memory (excluding the store and the pool) has grown by GARBAGE_BYTES, it is probably garbage. A
+ * remaining off-heap memory (excluding the store, the log and the pool) has grown by GARBAGE_BYTES, it is probably garbage. A
  * collection is then forced, provided that this memory is stable and the event loop is not lagging. The growth
  * threshold decreases with the time since the last collection.
  *
@@ -26,6 +26,8 @@ export interface IdleMemoryPorts {
   externalBytes(): number
   /** The part of `externalBytes` that the store holds. */
   storeBytes(): number
+  /** The memory of the replication log, which grows for minutes on a node with few writes. An estimate is enough. */
+  logBytes(): number
   /** Releases store segments that were not used since the last call. */
   dropIdleSegments(): void
   collectGarbage(done: () => void): void
@@ -64,6 +66,6 @@ export class IdleMemory {
   }
 
   #otherBytes(pooledBytes: number): number {
-    return this.#ports.externalBytes() - this.#ports.storeBytes() - pooledBytes
+    return this.#ports.externalBytes() - this.#ports.storeBytes() - this.#ports.logBytes() - pooledBytes
   }
 }

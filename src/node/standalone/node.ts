@@ -117,6 +117,7 @@ export class Node {
     const memory = {
       externalBytes: () => ports.readProcess().externalBytes,
       storeBytes: () => reservedBytes(this.space),
+      logBytes: () => this.state.memory.usageOf('replication'),
       dropIdleSegments: () => dropIdleSegments(this.space),
       collectGarbage: (done: () => void) => ports.collectGarbage(done),
     }

@@ -141,7 +141,11 @@ export class MemoryBudget {
   /** The current usage of every consumer, including those that this kind of node does not have. */
   usage(): [name: string, bytes: number][] {
     const names = Object.keys(MEMORY_SHARES) as ConsumerName[]
-    return names.map((name) => [name, Math.ceil(this.#consumers.get(name)?.measure() ?? 0)])
+    return names.map((name) => [name, this.usageOf(name)])
+  }
+
+  usageOf(name: ConsumerName): number {
+    return Math.ceil(this.#consumers.get(name)?.measure() ?? 0)
   }
 
   rebalance(): void {

@@ -16,29 +16,33 @@ import { measureFullSync, startAgedValkey } from './valkey.ts'
 
 interface Options extends Profile {
   readonly sides: string
+  readonly firstSeconds: number
   readonly seconds: number
   readonly faults?: string
   readonly memoryLimitBytes: number
   readonly json?: string
 }
 
+type Reports = Readonly<Record<'first' | 'steady', AgedReport>>
+
 function isMesh(aged: AgedCache<Deployment>): aged is AgedCache<MeshProcesses> {
   return aged.deployment instanceof MeshProcesses
 }
 
-function print({
-  clientPauseMs,
-  errors,
-  killed,
-  latencyMs,
-  nodes,
-  outageMs,
-  peakResidentBytes,
-  requestCount,
-  seconds,
-}: AgedReport): void {
+function print(title: string, report: AgedReport): void {
+  const {
+    clientPauseMs,
+    errors,
+    killed,
+    latencyMs,
+    nodes,
+    outageMs,
+    peakResidentBytes,
+    requestCount,
+    seconds,
+  } = report
   const latencies = Object.entries(latencyMs).map(([name, ms]) => `${name} ${ms.toFixed(2)} ms`)
-  console.log(`${requestCount} requests: ${latencies.join(', ')}`)
+  console.log(`${title}, ${requestCount} requests: ${latencies.join(', ')}`)
   console.log(
     `longest outage ${outageMs.toFixed(0)} ms, longest pause of the client ${clientPauseMs.toFixed(0)} ms`,
   )
@@ -59,7 +63,8 @@ function print({
 const command = new Command('npm run bench:aged --')
   .argument('[flags...]', 'flags for the nodes of the mesh, after another --')
   .option('--sides <list>', 'mesh, valkey, or directories of other built checkouts', 'mesh,valkey')
-  .option('--seconds <n>', 'how long to measure each side', parseNumber, 30)
+  .option('--first-seconds <n>', 'how long to measure each side while V8 is still compiling', parseNumber, 60)
+  .option('--seconds <n>', 'how long to measure the steady state after that', parseNumber, 60)
   .option('--memory-limit-bytes <n>', 'kill mesh nodes above this resident memory', parseNumber)
   .option('--faults <list>', `then inject these into each mesh, in turn: ${Object.keys(FAULTS).join(', ')}`)
   .option('--json <file>', 'also write the reports to this file')
@@ -67,7 +72,9 @@ for (const [name, value] of Object.entries(DEFAULT_PROFILE)) {
   const flag = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
   command.option(`--${flag} <n>`, 'see test/perf/aged/profile.ts', parseNumber, value)
 }
-const { faults, json, memoryLimitBytes, seconds, sides, ...profile } = command.parse().opts<Options>()
+const { faults, firstSeconds, json, memoryLimitBytes, seconds, sides, ...profile } = command
+  .parse()
+  .opts<Options>()
 // Check all sides first, because each takes minutes.
 const starters = sides.split(',').map((side) => {
   if (side === 'valkey' && !hasServer('valkey-9')) process.exit(1)
@@ -79,14 +86,17 @@ const starters = sides.split(',').map((side) => {
 // The exit handlers kill all servers, so SIGTERM must go through process.exit.
 process.once('SIGTERM', () => process.exit(143))
 console.log(`Node.js ${process.version}, ${JSON.stringify(profile)}`)
-const reports: Record<string, AgedReport> = {}
+const reports: Record<string, Reports> = {}
 for (const { side, start } of starters) {
   const startMs = performance.now()
   const aged = await start()
   console.log(`\n${side}: aged in ${Math.round((performance.now() - startMs) / 1000)} s`)
   try {
-    reports[side] = await aged.measure(() => sleep(seconds * 1000))
-    print(reports[side])
+    const first = await aged.measure(() => sleep(firstSeconds * 1000))
+    print(`First ${firstSeconds} s`, first)
+    const steady = await aged.measure(() => sleep(seconds * 1000))
+    print('Steady state', steady)
+    reports[side] = { first, steady }
     for (const name of faults?.split(',') ?? []) {
       if (isMesh(aged)) await measureFault(aged, name)
       else if (name === 'restart') await measureFullSync(aged)
@@ -96,7 +106,12 @@ for (const { side, start } of starters) {
   }
 }
 const { valkey, ...meshes } = reports
-for (const [side, { latencyMs }] of Object.entries(meshes))
-  if (valkey)
-    console.log(`${side}: p99 is ${(latencyMs.p99 / valkey.latencyMs.p99).toFixed(2)} times Valkey's`)
+for (const [side, mesh] of Object.entries(meshes)) {
+  if (valkey === undefined) break
+  const ratioOf = (window: keyof Reports) =>
+    (mesh[window].latencyMs.p99 / valkey[window].latencyMs.p99).toFixed(2)
+  console.log(
+    `${side}: p99 is ${ratioOf('first')} times Valkey's at first, and ${ratioOf('steady')} times in the steady state`,
+  )
+}
 if (json !== undefined) writeFileSync(json, JSON.stringify({ profile, reports }, null, 2))

@@ -185,6 +185,24 @@ test('forwarded replies of a pipeline are sent in one write with the replies bef
   assert.equal(sink.sent.length, 1)
 })
 
+test('a client that keeps sending gets each reply without waiting for those to its later requests', () => {
+  const { turns, join, moments } = createHarness({ keeps: true })
+  const { sink, say, places, connection } = join()
+  say('LATE\r\n')
+  say('LATE\r\n')
+  connection.fillReply(places[0]!, Buffer.from(':1\r\n'))
+  turns.flush()
+  assert.deepEqual([sink.sent, moments.requests], [[':1\r\n'], 0])
+  connection.fillReply(places[1]!, Buffer.from(':2\r\n'))
+  turns.flush()
+  say('PING\r\nLATE\r\n')
+  assert.deepEqual(
+    [sink.sent.length, moments.requests],
+    [2, 1],
+    'a pipeline that follows a pause is corked again',
+  )
+})
+
 test('output that waits for missing replies is sent after a short delay, with one timer only', () => {
   const { turns, join, moments } = createHarness({ keeps: true })
   const guests = [join(), join()]
@@ -196,14 +214,15 @@ test('output that waits for missing replies is sent after a short delay, with on
   moments.pass()
   assert.equal(guests[0]!.received(), '+PONG\r\n:1\r\n+PONG\r\n')
   assert.equal(guests[1]!.received(), '')
-  guests[0]!.say('PING\r\nLATE\r\n')
+  const { connection, places, received, say } = join()
+  say('LATE\r\nPING\r\nLATE\r\n')
   assert.equal(moments.requests, 0, 'all of it stands behind a reply that is owed')
-  guests[0]!.connection.fillReply(guests[0]!.places[1]!, Buffer.from(':2\r\n'))
+  connection.fillReply(places[0]!, Buffer.from(':2\r\n'))
   turns.flush()
   assert.equal(moments.requests, 1, 'the next wait is a new one')
-  guests[0]!.connection.fillReply(guests[0]!.places[2]!, Buffer.from(':3\r\n'))
+  connection.fillReply(places[1]!, Buffer.from(':3\r\n'))
   turns.flush()
-  assert.equal(guests[0]!.received(), '+PONG\r\n:1\r\n+PONG\r\n:2\r\n+PONG\r\n:3\r\n')
+  assert.equal(received(), ':2\r\n+PONG\r\n:3\r\n')
 })
 
 test('pending replies that are filled in any order, with replies of any size between them, keep the order', () => {

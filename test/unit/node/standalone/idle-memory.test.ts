@@ -10,14 +10,16 @@ const MIB = 2 ** 20
 class Host {
   external = 300 * MIB
   values = 0
+  log = 0
   garbage = 0
   collections = 0
   looks = 0
   readonly pressure = new Pressure()
   readonly memory = new IdleMemory(
     {
-      externalBytes: () => this.external + this.values + this.garbage,
+      externalBytes: () => this.external + this.values + this.log + this.garbage,
       storeBytes: () => this.values,
+      logBytes: () => this.log,
       dropIdleSegments: () => void this.looks++,
       collectGarbage: (done) => {
         this.collections++
@@ -51,6 +53,18 @@ test('live data is not mistaken for garbage, even after a collection', () => {
   assert.equal(host.collections, 0)
   host.external += 256 * MIB
   host.rest(10)
+  assert.equal(host.collections, 1)
+})
+
+test('a log that has filled up causes no collection, but the memory that it gives up does', () => {
+  const host = new Host()
+  host.rest(1)
+  host.log = 64 * MIB
+  host.rest(10)
+  assert.equal(host.collections, 0)
+  host.garbage = host.log
+  host.log = 0
+  host.rest(2)
   assert.equal(host.collections, 1)
 })
 
