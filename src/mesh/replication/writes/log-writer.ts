@@ -192,10 +192,10 @@ export class LogWriter implements EffectRoute {
 
   /** Makes the next `joinTouched` wait for this batch. */
   touch(batch: OpenBatch): void {
-    if (this.hasTouched && this.#lastTouched() === batch) return
-    this.hasTouched = true
     const touched = this.#touched
-    const at = touched.indexOf(batch)
+    if (this.hasTouched && this.#lastTouched() === batch) return
+    const at = this.hasTouched ? touched.indexOf(batch) : -1
+    this.hasTouched = true
     if (at === -1) touched.push(batch)
     else {
       touched[at] = this.#lastTouched()

@@ -65,19 +65,22 @@ export class ReceiptWriter {
       last.frame = origin.frame
       last.coordinatorId = origin.coordinatorId
       last.generation = origin.generation
-      out.u32(NEW_FRAME)
-      out.u32(origin.frame)
-      out.f64(origin.generation)
+      const frameAt = out.extend(16)
+      out.view.setUint32(frameAt, NEW_FRAME, true)
+      out.view.setUint32(frameAt + 4, origin.frame, true)
+      out.view.setFloat64(frameAt + 8, origin.generation, true)
       out.sizedText(origin.coordinatorId)
     }
-    out.u32(request)
-    out.u32(client)
+    const at = out.extend(12)
+    out.view.setUint32(at, request, true)
+    out.view.setUint32(at + 4, client, true)
     const length = end - start
-    if (bytes === undefined || length > REPLY_BYTES_MAX) out.u32(NO_REPLY)
+    if (bytes === undefined || length > REPLY_BYTES_MAX) out.view.setUint32(at + 8, NO_REPLY, true)
     else if (length === this.#replyLength && equalBytes(out.bytes, this.#replyStart, bytes, start, length))
-      out.u32(SAME_REPLY)
+      out.view.setUint32(at + 8, SAME_REPLY, true)
     else {
-      out.sized(bytes, start, end)
+      out.view.setUint32(at + 8, length, true)
+      out.raw(bytes, start, end)
       this.#replyStart = out.length - length
       this.#replyLength = length
     }

@@ -141,8 +141,9 @@ export function headOf(
 }
 
 export function writeHead(head: number, clientFlags: number, body: ByteWriter): void {
-  body.u16(head)
-  body.u32(clientFlags)
+  const at = body.extend(HEAD_BYTES)
+  body.view.setUint16(at, head, true)
+  body.view.setUint32(at + 2, clientFlags, true)
 }
 
 /** Returns the header of request `i` in a frame. */
@@ -168,8 +169,7 @@ export function writeLevelOf(clientFlags: number): Level {
 
 /** Leaves room for the prefix in an empty `body`. Append the raw requests and then their heads, and call `writePrefix`. */
 export function beginRequests(body: ByteWriter): void {
-  body.reserve(REQUESTS_OFFSET)
-  body.length = REQUESTS_OFFSET
+  body.extend(REQUESTS_OFFSET)
 }
 
 export function writePrefix(count: number, frame: number, { view }: ByteWriter): void {
@@ -216,13 +216,14 @@ export function writeReplies(
   deferred: readonly number[],
   body: ByteWriter,
 ): void {
-  body.u32(ends.length)
+  const countAt = body.extend(4 + 4 * ends.length)
+  body.view.setUint32(countAt, ends.length, true)
   let start = 0
   let next = 0
   for (let at = 0; at < ends.length; at++) {
     const isDeferred = next < deferred.length && deferred[next] === at
     if (isDeferred) next++
-    body.u32(isDeferred ? DEFERRED : ends[at]! - start)
+    body.view.setUint32(countAt + 4 + 4 * at, isDeferred ? DEFERRED : ends[at]! - start, true)
     start = ends[at]!
   }
   let from = 0
@@ -253,9 +254,10 @@ const EARLY = 0xffffffff
 export const EARLY_BYTES = 4 + 8 + 8
 
 export function writeEarlyPrefix(index: number, number: number, body: ByteWriter): void {
-  body.u32(EARLY)
-  body.f64(index)
-  body.f64(number)
+  const at = body.extend(EARLY_BYTES)
+  body.view.setUint32(at, EARLY, true)
+  body.view.setFloat64(at + 4, index, true)
+  body.view.setFloat64(at + 12, number, true)
 }
 
 /** Parses the early-reply prefix. Returns undefined if the replies are final. */
