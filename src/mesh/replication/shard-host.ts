@@ -436,10 +436,9 @@ export class ShardHost {
     const commitIndex = shard?.state.log.commitIndex
     const configuration = shard?.state.configuration
     const { version } = this.table
+    const { confirmedReadCount } = this.replies
     outbox.isAckAwaited = envelope.isAwaited
     this.table.receive(peer.member, message)
-    if (type === 'ack' && shard?.state.log.commitIndex !== commitIndex)
-      outbox.fastest.set(shardId, peer.member)
     // Elections, reconfigurations and merges advance in ticks, and should not wait for the next regular one.
     const isRoutine =
       (type === 'ack' || type === 'append') &&
@@ -453,6 +452,9 @@ export class ShardHost {
     else if (type === 'append') this.#checkMemory()
     this.#listeners.afterReceive(peer)
     this.#afterStep(isRoutine ? undefined : shard)
+    const hasMadeQuorum =
+      shard?.state.log.commitIndex !== commitIndex || this.replies.confirmedReadCount !== confirmedReadCount
+    if (type === 'ack' && hasMadeQuorum) outbox.fastest.set(shardId, peer.member)
   }
 
   /** An ack needs no flush, but the primary must soon hear if its entries have filled this node's memory, or have made room. */

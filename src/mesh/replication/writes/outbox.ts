@@ -41,7 +41,7 @@ export interface OutboxDeps {
   beforeAppend(nodeId: string, shard: Shard, append: Append): void
 }
 
-/** Who must acknowledge the entries that are being sent before a reply can leave. */
+/** Who must acknowledge the appends that are being sent before a reply can leave. */
 export type Demand = 'nobody' | 'majority' | 'all'
 
 const DELAY_MS = 5
@@ -55,7 +55,7 @@ export class Outbox {
   readonly #deps: OutboxDeps
   /** The nodes whose links have delayed messages. */
   readonly #unsent: string[] = []
-  /** For each shard, the member whose ack has last advanced the commit index. */
+  /** For each shard, the member whose ack has last advanced the commit index or confirmed a read. */
   readonly fastest = new Map<ShardId, Member>()
   readonly #envelope: Envelope = { isAwaited: false, visibleIndex: 0 }
   #rerankedMs = 0
@@ -90,17 +90,21 @@ export class Outbox {
     const shard = this.#deps.shardWithId(message.header.shardId)
     const { leaseHolders } = this.#deps.writer
     const holdsLease = leaseHolders?.awaits(nodeId, previous.index + entries.length) === true
-    // Without a new batch, it is a probe, a read round or a member that is catching up.
-    const isRoutine =
-      entries.length > 0 &&
-      entries[entries.length - 1]!.kind === 'batch' &&
-      shard.state.log.lastIndex === previous.index + entries.length
-    const isUrgent = !isRoutine || holdsLease || this.#isNeeded(shard, peer.member)
+    const isUrgent =
+      !this.#isRoutine(shard, peer.member, append) || holdsLease || this.#isNeeded(shard, peer.member)
     this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
     this.#envelope.visibleIndex = leaseHolders?.visibleIndexFor(nodeId) ?? 0
     pool.context.isFlushDelayed = !isUrgent
     beforeAppend(nodeId, shard, append)
     this.#queue(peer, message, this.#envelope, isUrgent)
+  }
+
+  /** Whether the append is a new batch or a read round. Probes, for example, and the entries of a member that lags are not. */
+  #isRoutine({ primary, state }: Shard, member: Member, { entries, previous }: Append): boolean {
+    if (entries.length === 0) return this.demand === 'majority' && primary?.isReplicating(member) === true
+    return (
+      entries[entries.length - 1]!.kind === 'batch' && state.log.lastIndex === previous.index + entries.length
+    )
   }
 
   #queue(peer: LinkedMember, message: Message, envelope: Envelope, isUrgent: boolean): void {

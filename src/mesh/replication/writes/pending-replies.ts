@@ -53,6 +53,8 @@ export class PendingReplies {
   readonly counters = { expired: 0, discarded: 0, readsRefused: 0 }
   /** The number of waits in all queues. */
   count = 0
+  /** The number of waits for reads that a majority has confirmed so far. */
+  confirmedReadCount = 0
   readonly #clock: MeshClock
   /** Created on first use. A node is the primary of only a few shards. */
   readonly #queues: WaitQueue[] = []
@@ -84,14 +86,14 @@ export class PendingReplies {
     )
   }
 
-  /** Whose acks the writes need that were added since the last call. */
+  /** Whose acks the waits need that were added since the last call. */
   takeDemand(): Demand {
     let demand: Demand = 'nobody'
     for (const queue of this.#queues) {
-      if (queue.kind === 'reads' || !hasNewAwaited(queue)) continue
+      if (!hasNewAwaited(queue)) continue
       if (demand !== 'all') demand = queue.kind === 'all' ? 'all' : 'majority'
       // The entries have left with nobody waiting for them, so the members are holding back their acks.
-      if (queue.shard.primary?.hasUnsent === false) queue.shard.primary.readIndex()
+      if (queue.kind !== 'reads' && queue.shard.primary?.hasUnsent === false) queue.shard.primary.readIndex()
     }
     return demand
   }
@@ -158,6 +160,7 @@ export class PendingReplies {
       const isConfirmed =
         !lacksVoter && (isDeposed ? isFollowedByCommit(wait) : wait.primary!.isConfirmed(wait))
       if (!isConfirmed && !isDeposed) return false
+      if (isConfirmed && queue.kind === 'reads') this.confirmedReadCount++
       if (isConfirmed) this.#take(queue).completeOne()
       else {
         this.counters.readsRefused++

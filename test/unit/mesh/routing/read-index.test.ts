@@ -88,6 +88,24 @@ test('all replies in one event loop iteration share one round, however many keys
   assert.equal(primary.replication.logWriter.waitingCount, 0)
 })
 
+test('a round goes at once only to the fastest replica, and the other takes its place if it stalls', () => {
+  const { client, harness, primary, second, third } = scenario()
+  const delayed = (): HarnessNode[] =>
+    [second, third].filter(({ id }) => primary.pool.upLink(id)!.queuedBytes > 0)
+  const timeRead = (): number => {
+    const startMs = harness.nowMs
+    assert.equal(client.request(`GET ${KEY}`), '$-1\r\n')
+    return harness.nowMs - startMs
+  }
+  harness.advance(RETRY_MS)
+  assert.deepEqual([timeRead(), timeRead()], [0, 0])
+  assert.equal(delayed().length, 1)
+  const fastest = delayed()[0] === second ? third : second
+  fastest.holdInput()
+  assert.deepEqual([timeRead(), timeRead()], [5, 0])
+  assert.deepEqual(delayed(), [fastest])
+})
+
 test('an error that depends on the data waits for a quorum too', () => {
   const { client, harness, primary, second, third } = scenario(`SADD ${KEY} m`)
   silence(primary, second, third)
