@@ -272,7 +272,7 @@ export class ShardHost {
     this.memory.onTick(nowMs)
     // Free slabs take the room that the logs leave. A full log needs a few too, between its trims and its appends.
     const { logBytes } = this.limits
-    this.store.slabPool.onTick(nowMs, Math.max(logBytes - this.shards.logBytes, logBytes / 16))
+    this.store.slabPool.onTick(nowMs, Math.max(logBytes - this.shards.logBytes, logBytes / 8))
     this.links.onTick()
     this.outbox.onTick(nowMs)
     this.#awaitDescriptors(nowMs)

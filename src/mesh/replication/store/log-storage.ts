@@ -4,8 +4,8 @@
  * A busy log turns over several times a second. With new memory for each slab, page faults and the garbage collections that
  * V8 starts for external memory would be a third of a node's CPU time.
  *
- * Each log fills its own slabs, because one entry of a quiet shard would otherwise keep a slab of a busy one alive. A long batch
- * gets a slab of its own.
+ * Each log fills its own slabs, because one entry of a quiet shard would otherwise keep a slab of a busy one alive. A batch
+ * that is long for the size of its log gets a slab of its own.
  */
 import { copyBytes, withView } from '../../../../resp/index.ts'
 import type { Payload, PayloadStorage } from '../../../raft/store.ts'
@@ -14,10 +14,12 @@ import { COPIED_BYTES_MAX, PayloadSpan, spanOf } from './payload-span.ts'
 const SLAB_BYTES_MIN = 4096
 /** At most a quarter of a slab is wasted because the next batch does not fit. */
 const BATCHES_PER_SLAB_MIN = 4
-/** Batches up to this length share slabs. */
-export const PACKED_BYTES_MAX = 256 * 1024
-const SLAB_BYTES_MAX = BATCHES_PER_SLAB_MIN * PACKED_BYTES_MAX
-/** The slabs of long batches come in few sizes, so that they can be used again. Less than a fifth of one is wasted. */
+/** Batches up to this length share slabs even in a small log. */
+export const SHORT_BATCH_BYTES_MAX = 256 * 1024
+const SLAB_BYTES_MAX = BATCHES_PER_SLAB_MIN * SHORT_BATCH_BYTES_MAX
+/** For a log that has had longer batches. */
+const LARGE_SLAB_BYTES_MAX = 4 * 1024 * 1024
+/** The own slabs of batches come in few sizes, so that they can be used again. Less than a fifth of one is wasted. */
 const SIZES_PER_DOUBLING = 4
 /** Slabs grow with their log, so that a small log has small slabs. */
 const SLABS_PER_LOG = 16
@@ -79,8 +81,7 @@ export class LogStorage implements PayloadStorage {
   keep(payload: Payload): PayloadSpan {
     const { bytes, end, length, start } = spanOf(payload)
     if (length > COPIED_BYTES_MAX) return new PayloadSpan(bytes, start, length)
-    const slab =
-      length > PACKED_BYTES_MAX ? this.#addSlab(ownSlabBytesFor(length)) : this.#slabWithRoom(length)
+    const slab = this.#slabWithRoom(length)
     const copy = new PayloadSpan(slab.bytes, slab.usedBytes, length)
     copyBytes(bytes, start, end, slab.bytes, slab.usedBytes)
     slab.usedBytes += length
@@ -109,13 +110,25 @@ export class LogStorage implements PayloadStorage {
   #slabWithRoom(length: number): Slab {
     const current = this.#current
     if (current !== undefined && current.usedBytes + length <= current.bytes.length) return current
+    const size = this.#nextSlabBytes(length)
+    if (BATCHES_PER_SLAB_MIN * length > size) return this.#addSlab(ownSlabBytesFor(length))
+    this.#current = this.#addSlab(size)
+    return this.#current
+  }
+
+  /** A full log settles on one size, so that a trimmed slab fits whatever comes next. */
+  #nextSlabBytes(length: number): number {
+    const isShort = length <= SHORT_BATCH_BYTES_MAX
+    const hadOnlyShort = isShort && (this.#current?.bytes.length ?? 0) <= SLAB_BYTES_MAX
     const wantedBytes = Math.max(
       SLAB_BYTES_MIN,
-      BATCHES_PER_SLAB_MIN * length,
+      isShort ? BATCHES_PER_SLAB_MIN * length : 0,
       this.#slabBytes / SLABS_PER_LOG,
     )
-    this.#current = this.#addSlab(Math.min(SLAB_BYTES_MAX, 2 ** Math.ceil(Math.log2(wantedBytes))))
-    return this.#current
+    return Math.min(
+      hadOnlyShort ? SLAB_BYTES_MAX : LARGE_SLAB_BYTES_MAX,
+      2 ** Math.ceil(Math.log2(wantedBytes)),
+    )
   }
 
   #addSlab(size: number): Slab {

@@ -6,9 +6,14 @@ import test from 'node:test'
 import {
   LogSlabPool,
   LogStorage,
-  PACKED_BYTES_MAX,
+  SHORT_BATCH_BYTES_MAX,
 } from '../../../../src/mesh/replication/store/log-storage.ts'
-import { borrowBatch, COPIED_BYTES_MAX, spanOf } from '../../../../src/mesh/replication/store/payload-span.ts'
+import {
+  borrowBatch,
+  COPIED_BYTES_MAX,
+  PayloadSpan,
+  spanOf,
+} from '../../../../src/mesh/replication/store/payload-span.ts'
 import type { Payload } from '../../../../src/raft/store.ts'
 
 function keepFilled(storage: LogStorage, length: number, byte: number): Payload {
@@ -37,7 +42,26 @@ test('a log that turns over keeps its batches intact, and stops needing new memo
   assert.ok(buffers.size < 50, `${buffers.size} slabs`)
 })
 
-test('long batches of similar lengths reuse their slabs, and fill at least four fifths of them', () => {
+test('a full log needs no new memory when the length of its batches changes', () => {
+  const storage = new LogStorage(new LogSlabPool())
+  const source = Buffer.alloc(2 ** 20)
+  const kept: Payload[] = []
+  const buffers = new Set<Buffer>()
+  let logBytes = 0
+  const write = (totalBytes: number, length: number): void => {
+    for (let written = 0; written < totalBytes; written += length) {
+      kept.push(storage.keep(new PayloadSpan(source, 0, length)))
+      buffers.add(spanOf(kept.at(-1)!).bytes)
+      for (logBytes += length; logBytes > 40e6; storage.release(kept.shift()!)) logBytes -= kept[0]!.length
+    }
+  }
+  write(100e6, 1_000_000)
+  const count = buffers.size
+  for (const length of [300_000, 20_000, 700_000]) write(20e6, length)
+  assert.ok(buffers.size <= count + 2, `${buffers.size - count} new slabs`)
+})
+
+test('in a small log, long batches of similar lengths reuse their slabs, and fill at least four fifths of them', () => {
   const storage = new LogStorage(new LogSlabPool())
   const buffers = new Set<Buffer>()
   let previous = keepFilled(storage, 1_000_000, 0)
@@ -53,7 +77,13 @@ test('long batches of similar lengths reuse their slabs, and fill at least four 
   assert.equal(buffers.size, 4)
 })
 
-for (const length of [1000, PACKED_BYTES_MAX, PACKED_BYTES_MAX + 1, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1]) {
+for (const length of [
+  1000,
+  SHORT_BATCH_BYTES_MAX,
+  SHORT_BATCH_BYTES_MAX + 1,
+  COPIED_BYTES_MAX,
+  COPIED_BYTES_MAX + 1,
+]) {
   test(`a batch of ${length} bytes must not be read after its release, unless it was shared`, () => {
     const storage = new LogStorage(new LogSlabPool())
     const kept = keepFilled(storage, length, 1)
