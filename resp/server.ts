@@ -50,6 +50,9 @@ export interface ServerOptions {
    * No reply then overtakes that work, not even that of a lone client.
    */
   hasDeferredWork?(): boolean
+  /** Called around the handling of each chunk that a client has sent. */
+  onInputStart?(): void
+  onInputEnd?(): void
   /** Allocates connection ids, for listeners that share an id space. */
   nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
@@ -298,11 +301,13 @@ class Listener implements RunningServer {
   }
 
   #onData(connection: Connection, chunk: Buffer, length: number): void {
+    this.#options.onInputStart?.()
     try {
       connection.onChunk(chunk, this.#options.clock.nowMs(), length, this.#turns.noteSender(connection))
     } catch (error) {
       this.#onFault(connection, error)
     }
+    this.#options.onInputEnd?.()
   }
 
   #onImmediate(): void {

@@ -476,7 +476,9 @@ function listen(
     ...(hosts.every(isLoopback)
       ? {}
       : { accept: (from) => (isOwnAddress(from) ? undefined : protectedModeError(node.state)) }),
-    hasDeferredWork: () => timers.soonCount > 0,
+    hasDeferredWork: () => timers.soonCount > 0 || node.inputObserver.isScheduled,
+    onInputStart: () => node.inputObserver.onInputStart(),
+    onInputEnd: () => node.inputObserver.onInputEnd(),
     guard: timers.guard,
     onError,
   }).catch(rethrowWithAdvice('for clients: choose another --port'))

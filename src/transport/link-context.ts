@@ -9,7 +9,9 @@ import { Buffer } from 'node:buffer'
 import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../runtime/log/log.ts'
 import { RepeatLimit } from '../runtime/log/repeat-limit.ts'
+import { NO_INPUT_OBSERVER } from '../runtime/scheduling/group-commit.ts'
 import type { Pause } from '../runtime/scheduling/pause.ts'
+import { dropFirst } from '../runtime/scheduling/reused-lists.ts'
 import { EdgeInput } from './edge-input.ts'
 import type { DetectorPorts } from './failure-detector.ts'
 import { HeaderCodec } from './frame.ts'
@@ -103,6 +105,7 @@ export class LinkContext {
    * is passed to `onOutput`.
    */
   isFlushDelayed: boolean
+  inputObserver = NO_INPUT_OBSERVER
   /** Numbers the frames that the links queue. */
   frameSerial = 0
   /** When the next tick is due. */
@@ -221,7 +224,9 @@ export class LinkContext {
       for (const { callback, reason, detail } of failures) this.#deliver(callback, reason, detail)
     }
     // Output queued during a link's flush is sent by the next flush.
-    for (let left = this.#dirty.length; left > 0; left--) this.#dirty.shift()?.flush()
+    const dirtyCount = this.#dirty.length
+    for (let at = 0; at < dirtyCount; at++) this.#dirty[at]!.flush()
+    dropFirst(this.#dirty, dirtyCount)
     this.#isAwake = false
     if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()
   }

@@ -462,16 +462,21 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.state === 'greeting' && chunk[0] === TLS_HANDSHAKE && this.#isFirstChunk)
       return this.#refuse('secret', 'It started TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
+    const { inputObserver } = this.context
+    inputObserver.onInputStart()
     try {
       this.#exchange.isReading = true
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
-      if (this.#exchange.endRead()) this.#write()
       if (this.peer.isEdge && this.isUp) this.context.edgeInput.update(this, this.#reader.pendingBytes)
     } catch (error) {
       // Report the fault before closing flushes the output: if the owner stops the node, nothing more may be sent.
       this.context.onFault(error)
       this.close('fault')
     }
+    const hasAnswer = this.#exchange.endRead()
+    // First, so that what a flush adds shares the write.
+    inputObserver.onInputEnd()
+    if (hasAnswer) this.#write()
   }
 
   onInputOverflow(): void {

@@ -39,6 +39,7 @@ import { Session, stateBytesOf } from '../../redis/session/session.ts'
 import type { Log } from '../../runtime/log/log.ts'
 import { MemoryMessages } from '../../runtime/log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../../runtime/scheduling/background-steps.ts'
+import { NO_INPUT_OBSERVER } from '../../runtime/scheduling/group-commit.ts'
 import { IDLE_CYCLE_MS } from '../../runtime/scheduling/timings.ts'
 import { EffectLog } from '../../store/effects/effect-log.ts'
 import { Eviction } from '../../store/eviction/eviction.ts'
@@ -68,6 +69,8 @@ const EVICTION_INTERVAL_MS = 2
 let commandTable: CommandTable | undefined
 
 export class Node {
+  /** A mesh sets this. */
+  inputObserver = NO_INPUT_OBSERVER
   readonly state: NodeState
   readonly space: Keyspace
   readonly effects: EffectLog

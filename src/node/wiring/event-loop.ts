@@ -271,9 +271,10 @@ export class EventLoop {
     this.#isStopped = true
   }
 
-  /** Installs the loop's hooks in the standalone node. */
+  /** Installs the loop's hooks in the standalone node and the links. */
   attach(): void {
     const { idleMode, pause } = this.#mesh.node.state
+    this.#mesh.node.inputObserver = this.#mesh.pool.context.inputObserver = this.#groupCommit
     pause.onEnd = () => this.flush()
     idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent()
     idleMode.onEnd(() => {

@@ -4,8 +4,10 @@
  * However few writes it has, a flush costs a frame for every owner, plus an fsync if they use disks. Clients that got
  * their replies together send their next requests at slightly different times, so the first event loop iteration sees
  * only some of them. The flush is therefore delayed as long as each iteration adds writes, up to a limit. It never
- * sleeps, but finding out that no write follows takes an empty iteration. A lone client would pay that for every write, so once
- * several groups in a row have gained nothing, only an occasional one still tries.
+ * sleeps, but finding out that no write follows takes an immediate and an empty iteration.
+ *
+ * A lone client would pay that for every write. So once several groups in a row have seen no other input, a flush follows the
+ * input that asks for it directly. An occasional group still waits, to notice when others have become active.
  *
  * To all other components, the iterations of one group look like a single long iteration.
  */
@@ -19,33 +21,59 @@ export interface GroupCommitPorts {
   monotonicMs(): number
 }
 
-export const GATHER_MS = 0.5
-/** After so many groups that have gained nothing, only one in `RETRY_INTERVAL` waits. */
-export const [FRUITLESS_GROUPS_MAX, RETRY_INTERVAL] = [4, 16]
+/** Is told when the node handles a chunk from a client or a peer. Calls may be nested, as for a link within a tunnel. */
+export interface InputObserver {
+  /** Whether a flush will follow. */
+  readonly isScheduled: boolean
+  onInputStart(): void
+  onInputEnd(): void
+}
 
-export class GroupCommit {
+export const NO_INPUT_OBSERVER: InputObserver = { isScheduled: false, onInputStart() {}, onInputEnd() {} }
+
+export const GATHER_MS = 0.5
+/** After so many groups without other input, only one in `RETRY_INTERVAL` waits. */
+export const [LONE_GROUPS_MIN, RETRY_INTERVAL] = [4, 16]
+
+export class GroupCommit implements InputObserver {
+  isScheduled = false
   readonly #ports: GroupCommitPorts
-  #isScheduled = false
   /** The write count at the end of the previous iteration, or 0 in the group's first iteration. */
   #writeCount = 0
   #sinceMs = 0
-  /** The groups since a wait has last gained a write. */
-  #groupsSinceGain = 0
+  #inputDepth = 0
+  #followsInput = false
+  /** The groups since other input has last arrived while one was waiting. */
+  #loneGroupCount = 0
 
   constructor(ports: GroupCommitPorts) {
     this.#ports = ports
   }
 
   /** Schedules a flush. */
-  readonly wake = (): void => {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.#ports.soon(this.#onIterationEnd)
+  wake(): void {
+    if (this.isScheduled) return
+    this.isScheduled = true
+    const count = this.#inputDepth > 0 ? ++this.#loneGroupCount : 0
+    this.#followsInput = count > LONE_GROUPS_MIN && count % RETRY_INTERVAL !== 0
+    if (!this.#followsInput) this.#ports.soon(this.#onIterationEnd)
+  }
+
+  onInputStart(): void {
+    if (this.#inputDepth++ === 0 && this.isScheduled) this.#loneGroupCount = 0
+  }
+
+  onInputEnd(): void {
+    if (--this.#inputDepth === 0 && this.#followsInput) this.#flush()
   }
 
   readonly #onIterationEnd = (): void => {
-    if (this.#shouldWait()) return this.#ports.soon(this.#onIterationEnd)
-    this.#isScheduled = false
+    if (this.#shouldWait()) this.#ports.soon(this.#onIterationEnd)
+    else this.#flush()
+  }
+
+  #flush(): void {
+    this.isScheduled = this.#followsInput = false
     this.#writeCount = 0
     this.#ports.flush()
   }
@@ -53,12 +81,8 @@ export class GroupCommit {
   #shouldWait(): boolean {
     const count = this.#ports.writeCount()
     if (count <= this.#writeCount) return false
-    const isFirstIteration = this.#writeCount === 0
-    if (!isFirstIteration) this.#groupsSinceGain = 0
-    else if (++this.#groupsSinceGain > FRUITLESS_GROUPS_MAX && this.#groupsSinceGain % RETRY_INTERVAL !== 0)
-      return false
     const nowMs = this.#ports.monotonicMs()
-    if (isFirstIteration) this.#sinceMs = nowMs
+    if (this.#writeCount === 0) this.#sinceMs = nowMs
     this.#writeCount = count
     return nowMs - this.#sinceMs < GATHER_MS
   }

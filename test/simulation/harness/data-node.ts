@@ -259,6 +259,7 @@ export class DataNode {
       memory: node.state.memory.clients,
       turns: this.#turns,
       clock: { nowMs },
+      hasDeferredWork: () => node.inputObserver.isScheduled,
     }
     const sink = sinkOf(wire, this.hasLocalClients ? '127.0.0.1:1' : remote)
     const connection = new Connection(this.node.state.clients.nextId, context, sink, nowMs(), (created) =>
@@ -268,9 +269,14 @@ export class DataNode {
     return {
       onOpen() {},
       onBytes: (chunk) =>
-        this.#guard(() =>
-          connection.onChunk(chunk, nowMs(), chunk.length, this.#turns.noteSender(connection)),
-        ),
+        this.#guard(() => {
+          node.inputObserver.onInputStart()
+          try {
+            connection.onChunk(chunk, nowMs(), chunk.length, this.#turns.noteSender(connection))
+          } finally {
+            node.inputObserver.onInputEnd()
+          }
+        }),
       onDrain() {},
       onClosed: () => {
         this.connections.delete(connection)

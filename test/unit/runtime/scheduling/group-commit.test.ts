@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import {
-  FRUITLESS_GROUPS_MAX,
+  LONE_GROUPS_MIN,
   GATHER_MS,
   GroupCommit,
   RETRY_INTERVAL,
@@ -15,7 +15,7 @@ function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
   const due: (() => void)[] = []
   const commits: number[] = []
   let [written, committed, nowMs] = [0, 0, 0]
-  const { wake } = new GroupCommit({
+  const group = new GroupCommit({
     writeCount: () => (written > committed ? written : 0),
     flush: () => {
       commits.push(written - committed)
@@ -24,11 +24,11 @@ function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
     soon: (run) => due.push(run),
     monotonicMs: () => nowMs,
   })
-  wake()
+  group.wake()
   return rounds.map((writes) => {
     written += writes
     nowMs += roundMs
-    if (writes > 0) wake()
+    if (writes > 0) group.wake()
     for (const run of due.splice(0)) run()
     return commits.shift() ?? '-'
   })
@@ -46,11 +46,42 @@ test('a continuous stream of writes does not starve the commit', () => {
   assert.deepEqual(commitsOf([1, 1, 1, 1, 1, 1], GATHER_MS / 2), ['-', '-', 3, '-', '-', 3])
 })
 
-test('a lone client rarely waits for an empty iteration, and groups form again when others join it', () => {
-  const lone = (count: number): number[] => Array.from({ length: count }, () => [1, 0]).flat()
-  const waitsIn = (commits: (number | '-')[]): number =>
-    commits.filter((size, at) => at % 2 === 1 && size === 1).length
-  assert.equal(waitsIn(commitsOf(lone(3 * RETRY_INTERVAL))), FRUITLESS_GROUPS_MAX + 3)
-  const commits = commitsOf([...lone(RETRY_INTERVAL - 2), 5, 5, 5, 0, 5, 5, 0])
-  assert.deepEqual(commits.slice(-7), [5, '-', '-', 10, '-', '-', 10])
+/** Takes the number of inputs for each iteration, each with one write. Returns the commit sizes, and the number of immediates. */
+function commitsOfInputs(rounds: readonly number[]): { sizes: number[]; immediateCount: number } {
+  const due: (() => void)[] = []
+  const result = { sizes: [] as number[], immediateCount: 0 }
+  let open = 0
+  const group = new GroupCommit({
+    writeCount: () => open,
+    flush: () => {
+      result.sizes.push(open)
+      open = 0
+    },
+    soon: (run) => {
+      due.push(run)
+      result.immediateCount++
+    },
+    monotonicMs: () => 0,
+  })
+  for (const inputCount of rounds) {
+    for (let input = 0; input < inputCount; input++) {
+      group.onInputStart()
+      open++
+      group.wake()
+      group.onInputEnd()
+    }
+    while (due.length > 0) due.shift()!()
+  }
+  return result
+}
+
+test('the writes of a lone client rarely wait for an immediate', () => {
+  const { immediateCount, sizes } = commitsOfInputs(new Array(3 * RETRY_INTERVAL).fill(1))
+  assert.equal(sizes.length, 3 * RETRY_INTERVAL)
+  assert.equal(immediateCount, 2 * (LONE_GROUPS_MIN + 3))
+})
+
+test('groups form again when other clients join a lone one', () => {
+  const { sizes } = commitsOfInputs([...new Array(RETRY_INTERVAL - 3).fill(1), 50, 50, 50])
+  assert.deepEqual(sizes.slice(RETRY_INTERVAL - 3), [1, 1, 48, 50, 50])
 })
