@@ -15,7 +15,9 @@ export class InFlightAppends {
 
   /** Unpipelined clients cause thousands of tiny appends per second, so their number alone must not close the window. */
   hasRoom(limits: Limits): boolean {
-    return this.#sequences.length - this.#head < limits.inFlightMessages || this.#bytes < windowBytesOf(limits)
+    return (
+      this.#sequences.length - this.#head < limits.inFlightMessages || this.#bytes < windowBytesOf(limits)
+    )
   }
 
   add(sequence: number, entries: readonly Entry[]): void {
@@ -29,7 +31,8 @@ export class InFlightAppends {
   /** An ack also answers all earlier appends. */
   onAck(sequence: number): void {
     const sequences = this.#sequences
-    while (this.#head < sequences.length && sequences[this.#head]! <= sequence) this.#bytes -= this.#sizes[this.#head++]!
+    while (this.#head < sequences.length && sequences[this.#head]! <= sequence)
+      this.#bytes -= this.#sizes[this.#head++]!
     if (2 * this.#head < sequences.length) return
     dropFirst(sequences, this.#head)
     dropFirst(this.#sizes, this.#head)

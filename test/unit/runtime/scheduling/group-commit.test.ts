@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import {
-  LONE_GROUPS_MIN,
   GATHER_MS,
   GroupCommit,
+  LONE_GROUPS_MIN,
   RETRY_INTERVAL,
 } from '../../../../src/runtime/scheduling/group-commit.ts'
 
