@@ -349,6 +349,8 @@ export class Dispatch {
   #route(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
     const { transaction, writer } = session
     const { length } = writer
+    // Routing may empty the transaction.
+    const isReadonlyWrite = session.isReadonly && isWriteRequest(spec, args, transaction)
     session.routedCommand = spec.number
     const isLocal = router.route(session, spec, args)
     session.routedCommand = -1
@@ -358,7 +360,7 @@ export class Dispatch {
       statistics.calls[spec.number]!++
       if (session.replyMode !== 'on') session.hasMutedForwards = true
       // `Session.isReadonly` says why a write that has gone to another node, whole or in part, ends READONLY.
-      if (session.isReadonly && isWriteRequest(spec, args, transaction)) session.isReadonly = false
+      if (isReadonlyWrite) session.isReadonly = false
       if (session.tracker !== null) trackForwarded(this.#executor.call, session, spec, args, transaction)
       if (monitors.isWatched) this.#feedMonitors(session, spec, args, transaction)
     } else if (writer.length > length && writer.bytes[length] === ERROR_PREFIX) {
