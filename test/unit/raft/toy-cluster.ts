@@ -296,7 +296,7 @@ export class ToyCluster implements World {
   /** What a rollback or corruption leaves behind: a copy that lacks these keys, and knows that it is wrong. */
   damage(id: NodeId, keys: readonly Key[], slot = 0): void {
     for (const key of keys) this.node(id).store.remove(key)
-    this.shard(id, slot).state.isWhole = false
+    this.shard(id, slot).state.markDamaged()
     this.invariants.onDamaged(id)
   }
 

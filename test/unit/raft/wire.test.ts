@@ -131,6 +131,20 @@ test('every message is decoded as it was sent', () => {
   for (const message of MESSAGES) assert.deepEqual(plain(decode(encode(message))), plain(message))
 })
 
+test('a decoder reuses its objects for appends and acks, and keeps nothing of an earlier message', () => {
+  const decoder = new MessageDecoder(() => configuration)
+  const [append, ack] = BODIES as [Append, Body]
+  const results = [append, ack, { ...append, entries: [] }, append].map((body) => {
+    const message: Message = { type: 'shard', header, body }
+    const bytes = encode(message, configuration)
+    const result = decoder.decode(new ByteReader(bytes, 0, bytes.length), new DescriptorDeltas())
+    assert.deepEqual(plain(result), plain(message))
+    decoder.release()
+    return result
+  })
+  assert.equal(new Set(results).size, 1)
+})
+
 test('a configuration is left out if the receiver has it, and such a message is ignored if it does not', () => {
   const message = MESSAGES[2]!
   const short = encode(message, configuration)

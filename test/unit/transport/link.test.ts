@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
+import { slabBytes } from '../../../resp/index.ts'
 import type { LinkLimits, Outcome } from '../../../src/transport/link-ports.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { RawPeer } from './raw-peer.ts'
@@ -43,6 +44,25 @@ test('one-way frames arrive in order with their bodies', () => {
   assert.deepEqual(got, [], 'nothing leaves before the end of the turn')
   world.run(1)
   assert.deepEqual(got, ['a 0 hello 0', 'a 1 ello 0', 'a 2 llo 0'])
+})
+
+test('only the last frame in the queue can be amended', () => {
+  const { world, a, b } = pairOf()
+  const got: string[] = []
+  b.verbs.bind('shard', (_from, arrival) => void got.push(arrival.body.toString()))
+  const link = a.pool.upLink('b')!
+  const send = (text: string): number => link.forceSend(verbs.shard, [], Buffer.from(text), text.length)
+  // The head has one byte, and the tail begins after the dash.
+  const amend = (serial: number, text: string): boolean =>
+    link.tryAmend(serial, Buffer.from(text), 1, 2, text.length)
+  const first = send('1ab')
+  assert.ok(amend(first, '2-cd') && amend(first, '3-'))
+  const second = send('4ef')
+  assert.ok(!amend(first, '5-gh'), 'it would overtake the second frame')
+  assert.ok(!amend(second, `6-${'x'.repeat(slabBytes)}`), 'its chunk has no room')
+  world.run(1)
+  assert.ok(!amend(second, '7-ij'), 'it has left')
+  assert.deepEqual(got, ['3abcd', '4ef'])
 })
 
 test('each request gets exactly one reply, in any order and at any time', () => {

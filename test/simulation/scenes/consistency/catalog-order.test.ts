@@ -161,7 +161,7 @@ test('a voter that lacks an acknowledged change is not elected', () => {
 test('a candidate gets the changes with the entries that a damaged copy passes on', () => {
   const { mesh, other, primary, replica: damaged, scene } = withMissedChange()
   mesh.crash(primary, true)
-  scene.shardAt(damaged).state.isWhole = false
+  scene.shardAt(damaged).state.markDamaged()
   scene.awaitService(other)
   assert.equal(scene.call(other, 'ACL SETUSER u +set'), '+OK')
   assertEverywhere(scene, /^u off .*\+set/m)
