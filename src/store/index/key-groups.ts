@@ -40,8 +40,7 @@ export class KeyGroups {
   }
 
   slotOf(key: Uint8Array, start: number, end: number): number {
-    const isGrouped = this.patterns.length > 0 && this.#ruleOf(key, start, end) !== null
-    return slotOf(key, start, isGrouped ? this.#matchEnd : end)
+    return slotOf(key, start, this.#ruleOf(key, start, end) === null ? end : this.#matchEnd)
   }
 
   /** Returns the pattern that determines the key's slot, or undefined if the key uses its Redis Cluster slot. */
