@@ -48,15 +48,29 @@ const COMMON_JS = {
 const PROGRAM = { ...COMMON_JS, sourcemap: true }
 const SELF_CONTAINED = { ...COMMON_JS, external: [NATIVE_ADD_ON] }
 
+/**
+ * Returns an ES module with the exports of a built-in one. For an import from CommonJS, esbuild would call a getter at each use.
+ * It drops the exports that nothing imports, so they need not exist in Bun or Deno, and what they would load stays unloaded.
+ */
+function esModuleOf(builtIn) {
+  const names = Object.keys(process.getBuiltinModule(builtIn))
+  return [
+    `const builtIn = process.getBuiltinModule('${builtIn}')`,
+    'export default builtIn',
+    ...names.map((name) => `export const ${name} = /* @__PURE__ */ (() => builtIn.${name})()`),
+  ].join('\n')
+}
+
 const withoutRequire = {
   name: 'without-require',
   setup({ onLoad, onResolve }) {
-    onResolve({ filter: /^[a-z]/ }, ({ path }) =>
-      isBuiltin(path)
-        ? { path: path.replace(/^(?:node:)?/, 'node:'), namespace: 'built-in', sideEffects: false }
-        : undefined,
-    )
-    onLoad({ filter: /./, namespace: 'built-in' }, ({ path }) => ({
+    onResolve({ filter: /^[a-z]/ }, ({ kind, path }) => {
+      if (!isBuiltin(path)) return undefined
+      const namespace = kind === 'import-statement' ? 'imported' : 'required'
+      return { path: path.replace(/^(?:node:)?/, 'node:'), namespace, sideEffects: false }
+    })
+    onLoad({ filter: /./, namespace: 'imported' }, ({ path }) => ({ contents: esModuleOf(path) }))
+    onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
       contents: `module.exports = process.getBuiltinModule('${path}')`,
     }))
   },
