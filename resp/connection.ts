@@ -251,6 +251,12 @@ export class Connection implements AccountOwner, PermitWaiter {
     return this.#sinkBytes + this.writer.length + output.length + waitingBytes + this.#afterReplyBytes
   }
 
+  /** The memory that a closed connection would keep from being freed. */
+  get retainedBytes(): number {
+    const { stateBytes = 0, transactionBytes = 0 } = this.handler
+    return this.bufferBytes + this.queuedBytes + stateBytes + transactionBytes
+  }
+
   /** The part of `queuedBytes` that is ready to send and not blocked behind a pending reply. */
   get unsentBytes(): number {
     const { isInUse, output } = this.pending

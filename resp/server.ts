@@ -82,6 +82,8 @@ export interface RunningServer {
 const readBytes = 65536
 /** How long output waits for the other replies of a pipeline. */
 const CORK_MS = 1
+/** A closed client that retains more memory than this does not become the `keptClient`. */
+const KEPT_CLIENT_BYTES_MAX = 64 * 1024
 const tickMs = 500
 const refusalLingerMs = 1000
 const refusedMax = 1000
@@ -116,6 +118,11 @@ function stopListening(server: net.Server): void {
 class Listener implements RunningServer {
   port: number
   readonly connections: Map<number, Connection>
+  /**
+   * A closed client, which is never read. If a full collection finds no client's objects, V8 frees their hidden classes and discards all
+   * optimized code that handles requests.
+   */
+  keptClient: ClientSink | undefined
   readonly #options: ServerOptions
   readonly #io: SocketIo
   readonly #context: ConnectionContext
@@ -331,6 +338,7 @@ class Listener implements RunningServer {
     } catch (error) {
       this.#options.onError?.('close', error)
     }
+    if (connection.retainedBytes <= KEPT_CLIENT_BYTES_MAX) this.keptClient = sink
     if (this.#sinks.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve()
     this.#turns.flush()
   }

@@ -55,6 +55,8 @@ export class TimerGroup {
   soonCount = 0
   /** The error guard, exposed for wrapping the node's other callbacks. */
   readonly guard: Guard
+  /** Never read. If a full collection finds no immediate, V8 frees their hidden class and discards the optimized code that makes them. */
+  keptImmediate: NodeJS.Immediate | undefined
   readonly #run: (run: () => void) => void
 
   constructor(guard = unguarded) {
@@ -65,7 +67,7 @@ export class TimerGroup {
   /** Calls `run` at the end of this event loop iteration. */
   readonly soon = (run: () => void): void => {
     this.soonCount++
-    setImmediate(this.#runSoon, run)
+    this.keptImmediate = setImmediate(this.#runSoon, run)
   }
 
   readonly #runSoon = (run: () => void): void => {

@@ -1,6 +1,7 @@
 // The listener and the client over real loopback sockets.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import net from 'node:net'
 import test from 'node:test'
 import {
@@ -14,6 +15,7 @@ import {
   startServer,
 } from '../../../resp/index.ts'
 import { socketIo } from '../../../src/runtime/tuning/sockets.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const NEVER_MS = 2 ** 31 - 1
 
@@ -100,6 +102,20 @@ test('a missed deadline rejects one request, and later replies still match their
   assert.deepEqual(await late, [Buffer.from('later')])
   other.destroy(new Error('done'))
   await server.close()
+})
+
+test('a closed client is kept for the sake of optimized code only if it retains little memory', async (t) => {
+  const { server, port } = await listen()
+  t.after(() => server.close())
+  const keptIdAfter = async (text: string): Promise<number | undefined> => {
+    await once(net.connect(port, '127.0.0.1').end(text).resume(), 'close')
+    await eventually('the server closes its side', () => server.connections.size === 0)
+    return (server as { keptClient?: { connection: Connection } }).keptClient?.connection.id
+  }
+  const unfinishedRequest = `*2\r\n$4\r\nECHO\r\n$200000\r\n${'x'.repeat(100_000)}`
+  assert.equal(await keptIdAfter('PING\r\n'), 1)
+  assert.equal(await keptIdAfter(unfinishedRequest), 1)
+  assert.equal(await keptIdAfter('PING\r\n'), 3)
 })
 
 test('a large pipeline and a large value arrive completely', async () => {
