@@ -121,7 +121,7 @@ export async function startDefaultMesh(
 }
 
 /** The port of the server that is the primary of all keys at this moment. */
-export async function primaryOf({ ports }: Side): Promise<number> {
+export async function primaryOf({ ports }: Pick<Side, 'ports'>): Promise<number> {
   if (ports.length === 1) return ports[0]!
   for (const port of ports) {
     const client = await RespSocket.connect(port)

@@ -1,11 +1,12 @@
 /**
  * The comparisons at the top of docs/benchmarks.md, which describes their methods.
  *
- *   npm run bench -- --compare [--only throughput,failover,scaling-9,scaling-24,scaling-valkey]
+ *   npm run bench -- --compare [--only throughput,cold-start,failover,scaling-9,scaling-24,scaling-valkey]
  *                              [--valkey PATH] [--redis PATH] [--rounds 3] [--seconds 1] [--quick] [--write]
  */
 import { spawnSync } from 'node:child_process'
 import { writeSection } from '../page.ts'
+import { measureColdStart } from './cold-start.ts'
 import { measureFailover } from './failover.ts'
 import { measureMeshScaling, measureValkeyScaling, SCALING_SIZES } from './scaling.ts'
 import { measureThroughput } from './throughput.ts'
@@ -42,6 +43,7 @@ export async function measureComparisons(options: CompareOptions): Promise<void>
       baseline: () => versionOf('Valkey', valkey),
       run: () => measureThroughput(valkey, schedule),
     },
+    { name: 'cold-start', isPublished: true, run: () => measureColdStart(schedule) },
     {
       name: 'failover',
       isPublished: true,

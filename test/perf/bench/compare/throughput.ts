@@ -18,22 +18,54 @@ interface Workload extends Pick<LoadShape, 'command' | 'connections' | 'hasNewKe
   readonly waitTarget?: number
 }
 
-const WORKLOADS: readonly Workload[] = [
-  { command: 'SET', connections: 1, pipeline: 1, waitTarget: 1 },
-  { command: 'SET', connections: 50, pipeline: 1, waitTarget: 1 },
-  { command: 'SET', connections: 50, pipeline: 16 },
-  { command: 'SET', connections: 50, pipeline: 16, isAtReplica: true },
-  { command: 'GET', connections: 1, pipeline: 1 },
-  { command: 'GET', connections: 50, pipeline: 1 },
-  { command: 'GET', connections: 50, pipeline: 16 },
-  { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, isFirstSecond: true, target: 0.85 },
-  { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, target: 0.85 },
-]
-/** These run on servers of their own, which are full. */
-const EVICTING_WORKLOADS: readonly Workload[] = [
-  { command: 'SET', connections: 50, pipeline: 16, hasNewKeys: true, target: 0.8 },
-]
-const EVICTING_FLAGS = ['--maxmemory', '32mb', '--maxmemory-policy', 'allkeys-lru']
+/** Workloads that share their servers and keys. */
+interface Group {
+  readonly flags: readonly string[]
+  readonly valueBytes: number
+  readonly keyCount: number
+  readonly workloads: readonly Workload[]
+}
+
+const SMALL_VALUES: Group = {
+  flags: [],
+  valueBytes: VALUE_BYTES,
+  keyCount: KEY_SPACE,
+  workloads: [
+    { command: 'SET', connections: 1, pipeline: 1, target: 0.45, waitTarget: 1 },
+    { command: 'SET', connections: 50, pipeline: 1, target: 0.7, waitTarget: 1 },
+    { command: 'SET', connections: 50, pipeline: 16, target: 1 },
+    { command: 'SET', connections: 1, pipeline: 1, isAtReplica: true },
+    { command: 'SET', connections: 50, pipeline: 1, isAtReplica: true },
+    { command: 'SET', connections: 50, pipeline: 16, isAtReplica: true, target: 0.7 },
+    { command: 'GET', connections: 1, pipeline: 1, target: 0.85 },
+    { command: 'GET', connections: 50, pipeline: 1, target: 0.75 },
+    { command: 'GET', connections: 50, pipeline: 16, target: 1 },
+    { command: 'GET', connections: 1, pipeline: 1, isAtReplica: true },
+    { command: 'GET', connections: 50, pipeline: 1, isAtReplica: true },
+    { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, target: 0.85 },
+    { command: 'GET', connections: 50, pipeline: 16, isAtReplica: true, isFirstSecond: true, target: 0.85 },
+  ],
+}
+const FULL_CACHE: Group = {
+  ...SMALL_VALUES,
+  flags: ['--maxmemory', '32mb', '--maxmemory-policy', 'allkeys-lru'],
+  workloads: [{ command: 'SET', connections: 50, pipeline: 16, hasNewKeys: true, target: 0.8 }],
+}
+const LARGE_VALUES: Group = {
+  flags: [],
+  valueBytes: 20_000,
+  keyCount: 2000,
+  workloads: [
+    { command: 'SET', connections: 1, pipeline: 1, target: 0.5 },
+    { command: 'SET', connections: 50, pipeline: 1, target: 0.5 },
+    { command: 'GET', connections: 50, pipeline: 1 },
+  ],
+}
+/**
+ * The length of a warm-up, in samples. V8 optimizes a function after thousands of calls, and much of a write runs once for each batch.
+ * A single client makes the most batches, so each mesh first gets a long run of sequential writes.
+ */
+const WARM_UP_SAMPLES = { sequential: 15, eachWorkload: 2 }
 const HEADER = [
   'Requests per second',
   'Clients',
@@ -46,68 +78,72 @@ const HEADER = [
   'Target',
 ]
 
+type Shape = Workload & LoadShape
+
 /** The rates of one workload, by round. */
 type Rates = Record<'mesh' | 'valkey' | 'wait', number[]>
 
 export async function measureThroughput(program: string, schedule: Schedule): Promise<string> {
-  return formatTable(HEADER, [
-    ...(await measureRows(WORKLOADS, [], program, schedule)),
-    ...(await measureRows(EVICTING_WORKLOADS, EVICTING_FLAGS, program, schedule)),
-  ])
+  const rows: string[][] = []
+  for (const group of [SMALL_VALUES, FULL_CACHE, LARGE_VALUES])
+    rows.push(...(await measureRows(group, program, schedule)))
+  return formatTable(HEADER, rows)
 }
 
 async function measureRows(
-  workloads: readonly Workload[],
-  flags: readonly string[],
+  group: Group,
   program: string,
   { rounds, seconds, warmUps }: Schedule,
 ): Promise<string[][]> {
+  const { flags, keyCount, valueBytes, workloads } = group
   const mesh = await startDefaultMesh(flags)
   const valkey = await startRedis(flags, program)
-  for (const side of [mesh, valkey]) await loadKeys(await primaryOf(side), KEY_SPACE, VALUE_BYTES)
+  for (const side of [mesh, valkey]) await loadKeys(await primaryOf(side), keyCount, valueBytes)
+  const shapes = workloads.map((workload): Shape => ({ ...workload, keyCount, valueBytes, routing: 'any' }))
+  if (warmUps > 0) await warmUp(mesh, valkey, shapes, seconds)
   const rates = workloads.map((): Rates => ({ mesh: [], valkey: [], wait: [] }))
-  for (let round = -warmUps; round < rounds; round++) {
-    for (const [at, workload] of workloads.entries()) {
-      const names: (keyof Rates)[] =
-        workload.command === 'SET' ? ['valkey', 'mesh', 'wait'] : ['valkey', 'mesh']
+  for (let round = 0; round < rounds; round++) {
+    for (const [at, shape] of shapes.entries()) {
+      const names: (keyof Rates)[] = shape.command === 'SET' ? ['valkey', 'mesh', 'wait'] : ['valkey', 'mesh']
       for (const name of round % 2 === 0 ? names : names.toReversed()) {
-        const rate = await rateOf(name === 'mesh' ? mesh : valkey, workload, name === 'wait', seconds)
-        if (round >= 0) rates[at]![name].push(rate)
+        const waitEvery = name === 'wait' ? shape.pipeline : 0
+        rates[at]![name].push(await rateOf(name === 'mesh' ? mesh : valkey, { ...shape, waitEvery }, seconds))
       }
     }
   }
   await Promise.all([mesh.kill(), valkey.kill()])
-  return workloads.map((workload, at) => rowOf(workload, rates[at]!))
+  return shapes.map((shape, at) => rowOf(shape, rates[at]!))
 }
 
-async function rateOf(side: Side, workload: Workload, waits: boolean, seconds: number): Promise<number> {
-  const { isAtReplica, isFirstSecond, pipeline } = workload
+async function warmUp(mesh: Side, valkey: Side, shapes: readonly Shape[], seconds: number): Promise<void> {
+  await rateOf(mesh, { ...shapes[0]!, connections: 1, pipeline: 1 }, WARM_UP_SAMPLES.sequential * seconds)
+  for (const shape of shapes) await rateOf(mesh, shape, WARM_UP_SAMPLES.eachWorkload * seconds)
+  // Valkey has no compiler, but its cache may have to fill.
+  await rateOf(valkey, shapes[0]!, WARM_UP_SAMPLES.eachWorkload * seconds)
+}
+
+async function rateOf(side: Side, shape: Shape, seconds: number): Promise<number> {
+  const { command, isAtReplica, isFirstSecond, pipeline } = shape
   const primary = await primaryOf(side)
   // Valkey exposes only the port of its primary.
   const replica = side.ports.find((port) => port !== primary) ?? primary
-  const shape: LoadShape = {
-    ...workload,
-    routing: 'any',
-    valueBytes: VALUE_BYTES,
-    waitEvery: waits ? pipeline : 0,
-  }
   const port = isAtReplica ? replica : primary
   const lanes = lanesOf([port], [], shape)
   if (isFirstSecond)
     await sampleFor(seconds, side, [lanesOf([port], [], { ...shape, command: 'SET' })], pipeline)
-  else if (isAtReplica && workload.command === 'GET') await sampleFor(seconds, side, [lanes], pipeline)
+  else if (port !== primary && command === 'GET') await sampleFor(seconds, side, [lanes], pipeline)
   return (await sampleFor(isFirstSecond ? 1 : seconds, side, [lanes], pipeline)).perSecond
 }
 
-function rowOf(workload: Workload, { mesh, valkey, wait }: Rates): string[] {
-  const { command, connections, pipeline, target, waitTarget } = workload
+function rowOf(shape: Shape, { mesh, valkey, wait }: Rates): string[] {
+  const { command, connections, pipeline, target, waitTarget } = shape
   const against = (baseline: readonly number[], ratioMin = 0): string[] => {
     const ratio = median(mesh.map((rate, round) => rate / baseline[round]!))
     return [format(median(baseline)), boldUnless(ratio >= ratioMin, formatRatio(ratio))]
   }
   const targets = [target && `${target}x`, waitTarget && `${waitTarget}x with \`WAIT\``]
   return [
-    labelOf(workload),
+    labelOf(shape),
     String(connections),
     String(pipeline),
     format(median(mesh)),
@@ -117,7 +153,8 @@ function rowOf(workload: Workload, { mesh, valkey, wait }: Rates): string[] {
   ]
 }
 
-function labelOf({ command, hasNewKeys, isAtReplica, isFirstSecond }: Workload): string {
+function labelOf({ command, hasNewKeys, isAtReplica, isFirstSecond, valueBytes }: Shape): string {
+  if (valueBytes !== VALUE_BYTES) return `${command} of ${valueBytes! / 1000} KB`
   if (hasNewKeys) return `${command} with constant eviction`
   return `${command}${isAtReplica ? ' at a replica' : ''}${isFirstSecond ? ', first second after writes' : ''}`
 }
