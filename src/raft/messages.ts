@@ -36,17 +36,17 @@ export interface Ack {
 }
 
 /** Ends the sender's claim. */
-interface Withdraw {
+export interface Withdraw {
   readonly type: 'withdraw'
 }
 
 /** Raft's TimeoutNow. */
-interface TakeOver {
+export interface TakeOver {
   readonly type: 'take-over'
 }
 
 /** Tells the sender of a message that its term is outdated. The header has the newer one. */
-interface Outdated {
+export interface Outdated {
   readonly type: 'outdated'
 }
 
