@@ -1,11 +1,11 @@
 /*
  * Counts what a request costs on each node.
  *
- * Each workload runs for several ticks, and the cheapest one counts. That includes the work of a tick, but not rarer work such as
+ * Each workload runs for several ticks, and a single one counts. That includes the work of a tick, but not rarer work such as
  * gossip, which would fall into one run and not into the next.
  */
 import type { Tally } from './probe-protocol.ts'
-import type { ProbedMesh } from './probed-mesh.ts'
+import { NODES, type ProbedMesh } from './probed-mesh.ts'
 import { requestsPerTick, type Workload, WorkloadClient } from './workloads.ts'
 
 export const MEASURES = ['calls', 'bytes', 'frames', 'writes'] as const
@@ -25,6 +25,8 @@ const WARM_UP_TICKS = 12
 const SAMPLED_TICKS = 2
 
 export const sum = (amounts: readonly number[]): number => amounts.reduce((total, each) => total + each, 0)
+
+const median = (amounts: readonly number[]): number => amounts.toSorted((a, b) => a - b)[amounts.length >> 1]!
 
 function growthPerRequest(before: readonly number[], after: readonly number[], requests: number): number[] {
   return after.map((amount, at) => (amount - before[at]!) / requests)
@@ -53,11 +55,12 @@ export class Counter {
     await mesh.askAll('takeCalls')
     const ticks: TickCosts[] = []
     for (let tick = 0; tick < COUNTED_TICKS; tick++) ticks.push(await this.#countTick(workload))
-    const cheapestIn = (measure: 'bytes' | 'calls'): TickCosts =>
-      ticks.toSorted((a, b) => sum(a[measure]) - sum(b[measure]))[0]!
+    const cheapest = ticks.toSorted((a, b) => sum(a.calls) - sum(b.calls))[0]!
+    // A full collection can make a tick's bytes too low, because V8 frees some of the garbage after it has reported the collection.
+    const bytes = NODES.map((_, at) => median(ticks.map((tick) => tick.bytes[at]!)))
     const requests = COUNTED_TICKS * requestsPerTick(workload)
     const frames = growthPerRequest(framesBefore, await this.#readFrames(), requests)
-    return { ...cheapestIn('calls'), bytes: cheapestIn('bytes').bytes, frames }
+    return { ...cheapest, bytes, frames }
   }
 
   /** Returns the bytes per request of each node, by the function that allocates them or into which V8 has inlined that. */

@@ -14,6 +14,9 @@ import { COMMANDS, SOCKET_VARIABLE, type Tally } from './probe-protocol.ts'
 
 const ROOT_URL = new URL('../../../', import.meta.url).href
 const PRODUCT_FILE = /^(?:src|resp|gossip)\//
+/** The owners of allocations that have no caller in the product. */
+const RUNTIME = 'Node.js'
+const PROBE = 'the probe'
 const SAMPLING = {
   samplingInterval: 64,
   includeObjectsCollectedByMajorGC: true,
@@ -77,18 +80,20 @@ function takeCalls(): Tally {
   return calls
 }
 
-/** What a built-in or a module of Node.js allocates is listed under the closest caller in the repository. */
+/** What a built-in or a module of Node.js allocates is listed under its closest caller in the product. The probe's own work is left out. */
 function takeAllocations(): Tally {
   const bytes: Tally = {}
   const visit = (node: HeapProfiler.SamplingHeapProfileNode, caller: string): void => {
     const { functionName, lineNumber, url } = node.callFrame
-    const isOurs = url.startsWith(ROOT_URL)
-    const owner = isOurs ? `${url.replace(ROOT_URL, '')}:${lineNumber + 1} ${functionName}` : caller
-    const site = isOurs ? owner : `${caller} > ${functionName}`
-    if (node.selfSize > 0) bytes[site] = (bytes[site] ?? 0) + node.selfSize
+    const file = url.replace(ROOT_URL, '')
+    const isProduct = PRODUCT_FILE.test(file)
+    const isProbeWork = url === import.meta.url && caller === RUNTIME
+    const owner = isProduct ? `${file}:${lineNumber + 1} ${functionName}` : isProbeWork ? PROBE : caller
+    const site = isProduct ? owner : `${owner} > ${functionName}`
+    if (owner !== PROBE && node.selfSize > 0) bytes[site] = (bytes[site] ?? 0) + node.selfSize
     for (const child of node.children) visit(child, owner)
   }
-  visit(inspect<HeapProfiler.StopSamplingReturnType>('HeapProfiler.stopSampling').profile.head, 'Node.js')
+  visit(inspect<HeapProfiler.StopSamplingReturnType>('HeapProfiler.stopSampling').profile.head, RUNTIME)
   return bytes
 }
 
