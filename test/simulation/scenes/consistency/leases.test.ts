@@ -268,6 +268,14 @@ test('11: a replica that has missed writes serves reads only after it has caught
   assert.equal(at(C).call('GET k'), NEW)
 })
 
+test('11: a holder stops serving as soon as the primary reports an entry that it lacks', () => {
+  const { C, isLocal, nodeOf, P } = leased()
+  const { logWriter } = nodeOf(P).replication
+  assert.ok(isLocal(C))
+  nodeOf(C).replication.heldLeases.onProgress(nodeOf(P).settings.id, 0, logWriter.lastSentIndex + 1)
+  assert.ok(!isLocal(C))
+})
+
 test("12: a key expires by the primary's clock, even if the holder's clock is ahead or behind", () => {
   for (const offsetMs of [2000, -2000]) {
     const { at, awaitLocal, C, mesh, P, world } = leased()
