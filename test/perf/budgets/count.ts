@@ -19,14 +19,15 @@ export interface Costs extends Record<Measure, readonly number[]> {
 /** Frames are not counted for each tick, because asking a node for them takes many calls. */
 type TickCosts = Omit<Costs, 'frames'>
 
-const COUNTED_TICKS = 3
+/** A full cache does background work in many of its ticks, so it takes longer to find a cheap one. */
+const countedTicksOf = ({ evicts }: Workload): number => (evicts ? 8 : 3)
 /** Enough for V8 to optimize what runs for each round trip. */
 const WARM_UP_TICKS = 12
 const SAMPLED_TICKS = 2
 
 export const sum = (amounts: readonly number[]): number => amounts.reduce((total, each) => total + each, 0)
 
-const median = (amounts: readonly number[]): number => amounts.toSorted((a, b) => a - b)[amounts.length >> 1]!
+const secondLowest = (amounts: readonly number[]): number => amounts.toSorted((a, b) => a - b)[1]!
 
 function growthPerRequest(before: readonly number[], after: readonly number[], requests: number): number[] {
   return after.map((amount, at) => (amount - before[at]!) / requests)
@@ -54,11 +55,11 @@ export class Counter {
     const framesBefore = await this.#readFrames()
     await mesh.askAll('takeCalls')
     const ticks: TickCosts[] = []
-    for (let tick = 0; tick < COUNTED_TICKS; tick++) ticks.push(await this.#countTick(workload))
+    while (ticks.length < countedTicksOf(workload)) ticks.push(await this.#countTick(workload))
     const cheapest = ticks.toSorted((a, b) => sum(a.calls) - sum(b.calls))[0]!
     // A full collection can make a tick's bytes too low, because V8 frees some of the garbage after it has reported the collection.
-    const bytes = NODES.map((_, at) => median(ticks.map((tick) => tick.bytes[at]!)))
-    const requests = COUNTED_TICKS * requestsPerTick(workload)
+    const bytes = NODES.map((_, at) => secondLowest(ticks.map((tick) => tick.bytes[at]!)))
+    const requests = ticks.length * requestsPerTick(workload)
     const frames = growthPerRequest(framesBefore, await this.#readFrames(), requests)
     return { ...cheapest, bytes, frames }
   }
