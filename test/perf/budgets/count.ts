@@ -29,6 +29,11 @@ export const sum = (amounts: readonly number[]): number => amounts.reduce((total
 
 const secondLowest = (amounts: readonly number[]): number => amounts.toSorted((a, b) => a - b)[1]!
 
+/** The replicas can swap the role of the faster one between two ticks. */
+function busierReplicaFirst([primary, replica, otherReplica, edge]: readonly number[]): number[] {
+  return [primary!, Math.max(replica!, otherReplica!), Math.min(replica!, otherReplica!), edge!]
+}
+
 function growthPerRequest(before: readonly number[], after: readonly number[], requests: number): number[] {
   return after.map((amount, at) => (amount - before[at]!) / requests)
 }
@@ -58,10 +63,16 @@ export class Counter {
     while (ticks.length < countedTicksOf(workload)) ticks.push(await this.#countTick(workload))
     const cheapest = ticks.toSorted((a, b) => sum(a.calls) - sum(b.calls))[0]!
     // A full collection can make a tick's bytes too low, because V8 frees some of the garbage after it has reported the collection.
-    const bytes = NODES.map((_, at) => secondLowest(ticks.map((tick) => tick.bytes[at]!)))
+    const bytes = NODES.map((_, at) => secondLowest(ticks.map((tick) => busierReplicaFirst(tick.bytes)[at]!)))
     const requests = ticks.length * requestsPerTick(workload)
     const frames = growthPerRequest(framesBefore, await this.#readFrames(), requests)
-    return { ...cheapest, bytes, frames }
+    return {
+      ...cheapest,
+      calls: busierReplicaFirst(cheapest.calls),
+      writes: busierReplicaFirst(cheapest.writes),
+      frames: busierReplicaFirst(frames),
+      bytes,
+    }
   }
 
   /** Returns the bytes per request of each node, by the function that allocates them or into which V8 has inlined that. */
