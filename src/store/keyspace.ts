@@ -117,7 +117,7 @@ export class Keyspace {
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
     this.expiries = new SlotExpiries(this.index)
-    this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
+    this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups, this.digest)
   }
 
   /** The keyspace must be empty. The secret is copied, because the caller may reuse its object. */

@@ -13,7 +13,9 @@
 import { IS_BIG_ENDIAN, viewOf, wordAt } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
+import { HEADER_BYTES } from '../entry.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
+import type { SlotDigest } from '../slot-digest.ts'
 import type { HashIndex } from './hash-index.ts'
 import { type HashSecret, hashKeys, hashOf } from './hash-slot.ts'
 import type { KeyGroups } from './key-groups.ts'
@@ -26,9 +28,11 @@ const CACHED_BYTES = 1 << 18
 export const [HOT_SCANS_MAX, BATCHES_WITHOUT_SCAN] = [8, 32]
 /** A longer request is slow for other reasons, and its buffer should not be kept alive. */
 const REQUEST_BYTES_MAX = 1 << 18
-/** The entry words to prefetch: the meta word, and the word after a key of typical length. */
-const ENTRY_WORD = 7
-const ENTRY_VALUE_WORD = 12
+/** The words of an entry that are read first: its version and its meta word, which may lie in different cache lines. */
+const [VERSION_WORD, LENGTH_WORD, ENTRY_WORD] = [0, 6, 7]
+const CACHE_LINE_WORDS = 16
+/** Of a longer entry, the CPU prefetches the rest by itself once it is being copied. */
+const PREFETCHED_WORDS_MAX = 64
 /** The element words to prefetch: the name length, and the end of a name of typical length. */
 const ELEMENT_WORD = 2
 const ELEMENT_END_WORD = 8
@@ -57,6 +61,7 @@ export class LookAhead {
   readonly #entries: Entries
   #secret: HashSecret
   readonly #groups: KeyGroups
+  readonly #digest: SlotDigest
   /** The keys of the next requests. */
   readonly keys = new ExpectedSpans()
   readonly #elements = new ExpectedSpans()
@@ -68,7 +73,8 @@ export class LookAhead {
   #hotScans = 0
   #batchesWithoutScan = 0
 
-  constructor(index: HashIndex, entries: Entries, secret: HashSecret, groups: KeyGroups) {
+  constructor(index: HashIndex, entries: Entries, secret: HashSecret, groups: KeyGroups, digest: SlotDigest) {
+    this.#digest = digest
     this.#index = index
     this.#entries = entries
     this.#secret = secret
@@ -180,7 +186,28 @@ export class LookAhead {
     hashKeys(this.#secret, bytes, view, this.keys, count)
     this.#groups.overrideSlots(bytes, this.keys, count)
     for (let i = 0; i < count; i++) tables[i] = this.#index.tableOf(slots[i]!, hashes[i]!)
-    this.#read(this.keys, ENTRY_WORD, ENTRY_VALUE_WORD)
+    this.#read(this.keys, VERSION_WORD, ENTRY_WORD)
+    this.#readKeysAndValues()
+  }
+
+  /** A third pass, because the headers tell how long the entries are. A write also needs the digest of its slot. */
+  #readKeysAndValues(): void {
+    const { count, refs, slots } = this.keys
+    const segments = this.#entries.arena.u32
+    const { sums } = this.#digest
+    let sum = this.sink
+    for (let i = 0; i < count; i++) {
+      sum ^= sums[slots[i]! << 1]!
+      const ref = refs[i]!
+      if (ref === 0) continue
+      const words = segments[ref >>> SEGMENT_SHIFT]!
+      const word = (ref & SEGMENT_MASK) << 2
+      const bytes =
+        HEADER_BYTES + (words[word + ENTRY_WORD]! & 0xffff) + (words[word + LENGTH_WORD]! & 0xffff)
+      const lastWord = Math.min(word + Math.min(bytes >> 2, PREFETCHED_WORDS_MAX), words.length - 1)
+      for (let at = lastWord; at > word + ENTRY_WORD; at -= CACHE_LINE_WORDS) sum ^= words[at]!
+    }
+    this.sink = sum
   }
 
   /**

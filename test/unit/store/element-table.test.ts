@@ -7,6 +7,7 @@ import { hashSecret } from '../../../src/store/index/hash-slot.ts'
 import { KeyGroups } from '../../../src/store/index/key-groups.ts'
 import { LookAhead } from '../../../src/store/index/look-ahead.ts'
 import { Arena } from '../../../src/store/memory/arena.ts'
+import { SlotDigest } from '../../../src/store/slot-digest.ts'
 import { Prng } from '../../support/prng.ts'
 
 interface Element {
@@ -24,7 +25,13 @@ class World {
   constructor(seed: number) {
     this.prng = new Prng(seed)
     const secret = hashSecret(() => this.prng.bits())
-    const ahead = new LookAhead(this.index, new Entries(this.arena), secret, new KeyGroups())
+    const ahead = new LookAhead(
+      this.index,
+      new Entries(this.arena),
+      secret,
+      new KeyGroups(),
+      new SlotDigest(),
+    )
     this.createTable = () => new ElementTable(this.arena, this.index, ahead)
     this.table = this.createTable()
   }
