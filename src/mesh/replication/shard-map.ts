@@ -68,7 +68,7 @@ export class ShardMap {
 
   /** The slot's shard, as an index into `all`. */
   indexAt(slot: number): number {
-    return this.#indexes[slot]!
+    return this.sole === undefined ? this.#indexes[slot]! : 0
   }
 
   at(slot: number): Shard | undefined {

@@ -10,7 +10,6 @@
 
 import type { Member } from '../../../raft/member.ts'
 import type { PrimaryTerm } from '../../../redis/scripting/ordered-catalog.ts'
-import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import type { EffectLog, EffectRoute } from '../../../store/effects/effect-log.ts'
 import { writeRemovalOf } from '../../../store/effects/full-entries.ts'
@@ -58,8 +57,9 @@ export class LogWriter implements EffectRoute {
   readonly #deps: LogWriterDeps
   /** Parallel to `shards.all`. */
   #byShard: (OpenBatch | undefined)[] = []
-  /** The batches that the current request has written to, or depends on. Only evictions add a second one. */
-  readonly #touched: OpenBatch[] = []
+  /** While `hasTouched`: the last batch that the current request has written to or depends on, and others, which only evictions add. */
+  #lastTouched: OpenBatch | undefined
+  readonly #earlierTouched: OpenBatch[] = []
 
   constructor(deps: LogWriterDeps) {
     this.#deps = deps
@@ -77,12 +77,12 @@ export class LogWriter implements EffectRoute {
 
   /** Where the receipt of the current request belongs. */
   get receipts(): ReceiptWriter | null {
-    return this.hasTouched ? this.#lastTouched().receipts : null
+    return this.hasTouched ? this.#lastTouched!.receipts : null
   }
 
   /** Whether the current request has logged a message. */
   get isPublishing(): boolean {
-    return this.hasTouched && this.#lastTouched().messages.isPublishing
+    return this.hasTouched && this.#lastTouched!.messages.isPublishing
   }
 
   /** Whether effects are waiting for the end of the event loop iteration. */
@@ -121,10 +121,6 @@ export class LogWriter implements EffectRoute {
     )
   }
 
-  #lastTouched(): OpenBatch {
-    return this.#touched[this.#touched.length - 1]!
-  }
-
   /** Undefined until this node has descriptors. */
   batchAt(slot: number): OpenBatch | undefined {
     const { shards } = this.#deps
@@ -137,6 +133,7 @@ export class LogWriter implements EffectRoute {
     const { all } = this.#deps.shards
     const former = this.batches
     this.forgetTouched()
+    this.#lastTouched = undefined
     this.batches = former.filter(({ shard }) => all.includes(shard))
     this.#byShard = all.map((shard) => this.batches.find((batch) => batch.shard === shard))
     for (const batch of former) {
@@ -192,15 +189,12 @@ export class LogWriter implements EffectRoute {
 
   /** Makes the next `joinTouched` wait for this batch. */
   touch(batch: OpenBatch): void {
-    const touched = this.#touched
-    if (this.hasTouched && this.#lastTouched() === batch) return
-    const at = this.hasTouched ? touched.indexOf(batch) : -1
-    this.hasTouched = true
-    if (at === -1) touched.push(batch)
-    else {
-      touched[at] = this.#lastTouched()
-      touched[touched.length - 1] = batch
+    const last = this.#lastTouched!
+    if (last !== batch) {
+      if (this.hasTouched && !this.#earlierTouched.includes(last)) this.#earlierTouched.push(last)
+      this.#lastTouched = batch
     }
+    this.hasTouched = true
   }
 
   /** Makes the next `joinTouched` wait for the entries of this shard that are not committed yet. */
@@ -209,15 +203,16 @@ export class LogWriter implements EffectRoute {
   }
 
   forgetTouched(): void {
+    if (!this.hasTouched) return
     this.hasTouched = false
-    for (const { messages } of this.#touched) messages.endRequest()
-    empty(this.#touched)
+    this.#lastTouched!.messages.endRequest()
+    while (this.#earlierTouched.length > 0) this.#earlierTouched.pop()!.messages.endRequest()
   }
 
   /** For a request at level ONE: forgets the writes that it has touched, unless even that level must wait for them. */
   skipCommit(): void {
     if (!this.hasTouched) return
-    const { primary, state } = this.#lastTouched().shard
+    const { primary, state } = this.#lastTouched!.shard
     // A single node with `appendonly yes` replies after its disk has the write, as Redis does.
     if (state.configuration.voters.length === 1 && state.host.disk !== null) return
     if (primary?.requestUnconfirmedWrites()) this.forgetTouched()
@@ -225,13 +220,15 @@ export class LogWriter implements EffectRoute {
 
   /** Makes the barrier wait for the writes that the current request has touched. */
   joinTouched(barrier: Barrier): void {
-    for (const batch of this.#touched) this.#join(barrier, batch)
+    if (!this.hasTouched) return
+    for (const batch of this.#earlierTouched) this.#join(barrier, batch)
+    this.#join(barrier, this.#lastTouched!)
     this.forgetTouched()
   }
 
-  #join(barrier: Barrier, batch: OpenBatch | undefined): void {
+  #join(barrier: Barrier, batch: OpenBatch): void {
     const { replies, wake } = this.#deps
-    if (batch?.shard.primary?.mayPropose) replies.addWrite(barrier, batch.shard, batch.lastIndex)
+    if (batch.shard.primary?.mayPropose) replies.addWrite(barrier, batch.shard, batch.lastIndex)
     else {
       barrier.expectOneMore()
       barrier.onOutcomeUnknown()
