@@ -23,6 +23,8 @@ const LARGE_SLAB_BYTES_MAX = 4 * 1024 * 1024
 const SIZES_PER_DOUBLING = 4
 /** Slabs grow with their log, so that a small log has small slabs. */
 const SLABS_PER_LOG = 16
+/** A log that grows beyond its slabs of the largest size reserves this many times as much. */
+const RESERVE_FACTOR = 3
 /** Longer than a quiet log waits between two trims. */
 const UNUSED_MS_MAX = 15_000
 
@@ -31,6 +33,7 @@ export class LogSlabPool {
   bytes = 0
   /** By size. */
   readonly #free = new Map<number, Buffer[]>()
+  #bytesMax = 0
   #wasUsed = false
   #usedMs = 0
 
@@ -42,6 +45,16 @@ export class LogSlabPool {
     return slab
   }
 
+  /**
+   * Adds new slabs of this size, unless one is free. V8 starts a full collection whenever external memory has grown by 8 MB, but
+   * only one for a larger step. The pages of a slab cost nothing until they are written.
+   */
+  reserve(size: number, bytes: number): void {
+    if ((this.#free.get(size)?.length ?? 0) > 0) return
+    const endBytes = Math.min(this.bytes + bytes, this.#bytesMax)
+    while (this.bytes + size <= endBytes) this.add(withView(Buffer.allocUnsafeSlow(size)))
+  }
+
   add(slab: Buffer): void {
     const free = this.#free.get(slab.length) ?? []
     free.push(slab)
@@ -51,6 +64,7 @@ export class LogSlabPool {
 
   /** Leaves the slabs beyond the limit to the garbage collector, and all of them once the writes have stopped. */
   onTick(nowMs: number, bytesMax: number): void {
+    this.#bytesMax = bytesMax
     if (this.#wasUsed) this.#usedMs = nowMs
     this.#wasUsed = false
     const keptBytes = nowMs - this.#usedMs < UNUSED_MS_MAX ? bytesMax : 0
@@ -112,6 +126,7 @@ export class LogStorage implements PayloadStorage {
     if (current !== undefined && current.usedBytes + length <= current.bytes.length) return current
     const size = this.#nextSlabBytes(length)
     if (BATCHES_PER_SLAB_MIN * length > size) return this.#addSlab(ownSlabBytesFor(length))
+    if (size >= SLAB_BYTES_MAX) this.#pool.reserve(size, RESERVE_FACTOR * this.#slabBytes)
     this.#current = this.#addSlab(size)
     return this.#current
   }

@@ -95,6 +95,21 @@ for (const length of [
   })
 }
 
+test('a growing log takes its memory in a few large steps, within its limit', () => {
+  const [limitBytes, pool] = [64 * 2 ** 20, new LogSlabPool()]
+  const storage = new LogStorage(pool)
+  const batch = borrowBatch(Buffer.alloc(4096), 0, 4096)
+  let stepCount = 0
+  for (let logBytes = 0; logBytes < limitBytes - 2 ** 21; logBytes += batch.length) {
+    pool.onTick(0, limitBytes - logBytes)
+    const freeBytes = pool.bytes
+    storage.keep(batch)
+    if (pool.bytes > freeBytes) stepCount++
+    assert.ok(logBytes + pool.bytes <= limitBytes)
+  }
+  assert.equal(stepCount, 2)
+})
+
 test('the pool keeps to its limit, and empties once the writes have stopped', () => {
   const pool = new LogSlabPool()
   const storage = new LogStorage(pool)
