@@ -31,14 +31,17 @@ const UNUSED_MS_MAX = 15_000
 /** The free slabs of all logs of a node. */
 export class LogSlabPool {
   bytes = 0
-  /** By size. */
+  /** By size. The size that was taken longest ago comes first, and is the first to be given up. */
   readonly #free = new Map<number, Buffer[]>()
   #bytesMax = 0
   #wasUsed = false
   #usedMs = 0
 
   take(size: number): Buffer {
-    const slab = this.#free.get(size)?.pop()
+    const free = this.#free.get(size) ?? []
+    const slab = free.pop()
+    this.#free.delete(size)
+    this.#free.set(size, free)
     this.#wasUsed = true
     if (slab === undefined) return withView(Buffer.allocUnsafeSlow(size))
     this.bytes -= size

@@ -110,6 +110,15 @@ test('a growing log takes its memory in a few large steps, within its limit', ()
   assert.equal(stepCount, 2)
 })
 
+test('a full pool gives up the sizes that a log has outgrown, not the one that it needs', () => {
+  const pool = new LogSlabPool()
+  const [needed, outgrown] = [Buffer.alloc(8192), Buffer.alloc(4096)]
+  for (const slab of [needed, outgrown]) pool.add(slab)
+  pool.add(pool.take(needed.length))
+  pool.onTick(0, needed.length)
+  assert.equal(pool.take(needed.length), needed)
+})
+
 test('the pool keeps to its limit, and empties once the writes have stopped', () => {
   const pool = new LogSlabPool()
   const storage = new LogStorage(pool)
