@@ -33,7 +33,7 @@ export const NO_INPUT_OBSERVER: InputObserver = { isScheduled: false, onInputSta
 
 export const GATHER_MS = 0.5
 /** After so many groups without other input, only one in `RETRY_INTERVAL` waits. */
-export const [LONE_GROUPS_MIN, RETRY_INTERVAL] = [4, 16]
+export const [LONE_GROUPS_MIN, RETRY_INTERVAL] = [16, 32]
 
 export class GroupCommit implements InputObserver {
   isScheduled = false
