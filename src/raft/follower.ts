@@ -4,7 +4,7 @@
 import { checksumOf } from './checksum.ts'
 import { membersOf } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
-import { comparePositions, NO_POSITION, type Position } from './log/position.ts'
+import { comparePositions, type Position } from './log/position.ts'
 import { RaftLog } from './log/raft-log.ts'
 import { type Member, nodeOf } from './member.ts'
 import type { Ack, Append, CatchUp, Check, Reused, Sync } from './messages.ts'
@@ -22,11 +22,12 @@ export class Follower {
   readonly #state: ShardState
   #sync: SyncReceiver | null = null
   #lastSession = 0
+  readonly #position: Reused<Position> = { term: 0, index: 0 }
   readonly #ack: Reused<Ack> = {
     type: 'ack',
     sequence: 0,
     isAccepted: false,
-    position: NO_POSITION,
+    position: this.#position,
     isWhole: false,
   }
 
@@ -39,21 +40,43 @@ export class Follower {
     const { host, log } = state
     const { entries, previous, sequence } = append
     this.#setWorkingPrimary(append.isClaim ? from : null)
-    const isAccepted = !state.isOverfullLearner && this.#tryAppend(previous, entries)
+    const isAccepted = !state.isOverfullLearner && this.#isContinuedBy(previous, entries)
+    const acksFirst = isAccepted && this.#mayAckBeforeApplying(entries)
+    if (acksFirst) this.#sendAck(from, sequence, true, entries[entries.length - 1]!, true)
     this.isApplying = isAccepted
     if (isAccepted) {
+      this.#append(entries)
       log.commitThrough(Math.min(commit.index, log.lastIndex))
       state.provisionalUntilMs = Number.NEGATIVE_INFINITY
       this.replicatedIndex = append.replicatedIndex
       log.trimToFit(host.limits, this.replicatedIndex)
     }
+    if (acksFirst) return
+    // A learner without memory is left to a sync, which waits for evictions and is retried with a backoff.
+    const isWhole = state.isWhole && !state.isOverfullLearner
+    this.#sendAck(from, sequence, isAccepted && isWhole, log.last, isWhole)
+  }
+
+  /**
+   * Nothing can run between such an ack and the entries' application, so the primary's replies need not wait for that. A crash in
+   * between loses no more than one just after it, unless the member has a disk. A learner may run out of memory, which a voter ignores.
+   */
+  #mayAckBeforeApplying(entries: readonly Entry[]): boolean {
+    const { host, isVoter } = this.#state
+    if (entries.length === 0 || host.disk !== null || !isVoter) return false
+    for (const entry of entries)
+      if (entry.kind !== 'batch' || !host.store.fitsAnyCopy(entry.bytes)) return false
+    return true
+  }
+
+  #sendAck(to: Member, sequence: number, isAccepted: boolean, position: Position, isWhole: boolean): void {
     const ack = this.#ack
     ack.sequence = sequence
-    ack.position = log.last
-    // A learner without memory is left to a sync, which waits for evictions and is retried with a backoff.
-    ack.isWhole = state.isWhole && !state.isOverfullLearner
-    ack.isAccepted = isAccepted && ack.isWhole
-    state.send(from, ack)
+    ack.isAccepted = isAccepted
+    this.#position.term = position.term
+    this.#position.index = position.index
+    ack.isWhole = isWhole
+    this.#state.send(to, ack)
   }
 
   #setWorkingPrimary(member: Member | null): void {
@@ -68,13 +91,18 @@ export class Follower {
 
   /** Returns whether the entries were appended. */
   onCatchUp({ entries, previous }: CatchUp): boolean {
-    return this.#tryAppend(previous, entries)
+    const isAccepted = this.#isContinuedBy(previous, entries)
+    if (isAccepted) this.#append(entries)
+    return isAccepted
   }
 
-  #tryAppend(previous: Position, entries: readonly Entry[]): boolean {
+  #isContinuedBy(previous: Position, entries: readonly Entry[]): boolean {
+    return this.#isWholeAt(previous) && this.#state.log.isContinuedBy(entries)
+  }
+
+  #append(entries: readonly Entry[]): void {
     const state = this.#state
-    const { descriptor, host, log } = state
-    if (!this.#isWholeAt(previous) || !log.isContinuedBy(entries)) return false
+    const { descriptor, host } = state
     for (const entry of entries) {
       if (entry.kind === 'batch' && !host.store.applyBatch(entry.bytes, descriptor.slots)) {
         host.counters.entriesNotApplied++
@@ -84,7 +112,6 @@ export class Follower {
       // A buffered sync was computed against the copy as it was.
       this.#sync = null
     }
-    return true
   }
 
   #isWholeAt(position: Position): boolean {

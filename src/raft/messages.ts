@@ -225,12 +225,10 @@ export type Reused<Content> = { -readonly [Name in keyof Content]: Content[Name]
 
 /** Returns a message that stays valid. It shares the entries, which are valid until their log trims them. */
 export function copyOf({ body, header }: ShardMessage): ShardMessage {
-  return {
-    type: 'shard',
-    header: { ...header },
-    body:
-      body.type === 'append'
-        ? { ...body, previous: { ...body.previous }, entries: [...body.entries] }
-        : { ...body },
-  }
+  return { type: 'shard', header: { ...header }, body: copyOfBody(body) }
+}
+
+function copyOfBody(body: Body): Body {
+  if (body.type === 'append') return { ...body, previous: { ...body.previous }, entries: [...body.entries] }
+  return body.type === 'ack' ? { ...body, position: { ...body.position } } : body
 }

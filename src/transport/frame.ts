@@ -59,9 +59,9 @@ export function frameOf(header: Uint8Array): Buffer {
 export interface FrameSink {
   /**
    * Receives a frame without its length prefix, valid only during the call. Return false to discard the remaining
-   * input.
+   * input. `isLast` means that the chunk ends with this frame.
    */
-  onFrame(bytes: Buffer, start: number, end: number): boolean
+  onFrame(bytes: Buffer, start: number, end: number, isLast: boolean): boolean
 }
 
 export class FrameReader {
@@ -93,7 +93,7 @@ export class FrameReader {
       this.#filledBytes = 0
       const isLarge = whole.length > keptBytesMax
       if (isLarge) this.#partial = Buffer.alloc(0)
-      const shouldContinue = sink.onFrame(whole, lengthBytes, endsAt)
+      const shouldContinue = sink.onFrame(whole, lengthBytes, endsAt, at === end)
       if (isLarge) releaseLarge(whole)
       if (!shouldContinue) return true
     }
@@ -103,7 +103,7 @@ export class FrameReader {
       if (length < frameBytesMin || length > this.bytesMax) return false
       const endsAt = at + lengthBytes + length
       if (endsAt > end) break
-      if (!sink.onFrame(chunk, at + lengthBytes, endsAt)) return true
+      if (!sink.onFrame(chunk, at + lengthBytes, endsAt, endsAt === end)) return true
       at = endsAt
     }
     return at === end || this.#gather(chunk.subarray(0, end), at) >= 0

@@ -74,6 +74,8 @@ export class Link implements ReceivingLink, WireEvents {
   readonly #timeout: LinkTimeout
   #tickedAtMs: number
   #isFirstChunk = true
+  /** Further bytes follow the frame that is being handled. */
+  #hasMoreInput = false
   #isStandby = false
   #isConnected = false
   #keyRemovedMs: number | undefined
@@ -275,6 +277,12 @@ export class Link implements ReceivingLink, WireEvents {
   /** See `Exchange.tryAmend`. */
   tryAmend(serial: number, body: Buffer, headBytes: number, tailStart: number, end: number): boolean {
     return this.#exchange.tryAmend(serial, body, headBytes, tailStart, end)
+  }
+
+  /** Writes the queue without waiting for the flush, unless input is still to be handled whose answers could share the write. */
+  writeNow(): void {
+    if (this.#exchange.isReading && this.#hasMoreInput) return
+    if (this.state === 'up' && !this.#isCorked) this.#exchange.output.flush(this.#wire!)
   }
 
   /** Sends the frames whose flush was delayed. */
@@ -524,7 +532,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Called by the frame reader. */
-  onFrame(bytes: Buffer, start: number, end: number): boolean {
+  onFrame(bytes: Buffer, start: number, end: number, isLast = true): boolean {
+    this.#hasMoreInput = !isLast
     return dispatchFrame(this, this.#exchange, bytes, start, end) && this.#isOpen()
   }
 

@@ -203,6 +203,7 @@ export class ShardHost {
       wake,
       links: this.links,
       shardWithId: (id) => this.table.shardWithId(id)!,
+      shards,
       writer: this.writer,
       beforeAppend: listeners.beforeAppend,
     })

@@ -348,8 +348,13 @@ export class Primary implements Appender, MemberHealth {
       this.#own.update()
       this.#advanceCommit()
     }
+    // The members that have acknowledged the last commit go first, because the next one probably waits for them too.
     for (const progress of this.#followers.values())
-      progress.flush(configuration.voters.includes(progress.member))
+      if (progress.matchIndex >= log.commitIndex)
+        progress.flush(configuration.voters.includes(progress.member))
+    for (const progress of this.#followers.values())
+      if (progress.matchIndex < log.commitIndex)
+        progress.flush(configuration.voters.includes(progress.member))
     this.antiEntropy.flush()
     this.#trimLog()
     const transfer = this.#transfer

@@ -157,6 +157,10 @@ export class ToyStore implements Store {
     return true
   }
 
+  fitsAnyCopy(bytes: Payload): boolean {
+    return decode<Operation[]>(bytes).every(([[verb]]) => verb === 'set')
+  }
+
   createPayloadStorage(): PayloadStorage {
     return { keep: (payload) => payload, release: () => {}, share: (payload) => payload }
   }

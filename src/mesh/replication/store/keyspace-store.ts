@@ -5,7 +5,7 @@
  * the primary decides when a key is removed, and it logs that.
  */
 
-import { withView } from '../../../../resp/index.ts'
+import { viewOf, withView } from '../../../../resp/index.ts'
 import type { Range, SlotSet } from '../../../raft/slot-set.ts'
 import {
   ABSENT,
@@ -24,6 +24,7 @@ import type { Replay } from '../../../redis/commands/replay.ts'
 import { notifyBeforeFlush } from '../../../redis/session/database-changes.ts'
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
+import { areBlindWrites } from '../../../store/effects/blind-writes.ts'
 import { EFFECT_DATABASE_ORDER, EFFECT_FLUSH } from '../../../store/effects/effect-header.ts'
 import { writeDatabaseChange } from '../../../store/effects/effect-log.ts'
 import { EffectScan } from '../../../store/effects/effect-scan.ts'
@@ -149,6 +150,11 @@ export class KeyspaceStore implements Store {
     this.isApplyingBatch = false
     lookAhead.forget()
     return isComplete
+  }
+
+  fitsAnyCopy(payload: Payload): boolean {
+    const batch = spanOf(payload)
+    return areBlindWrites(viewOf(batch.bytes), batch.start, effectsEndOf(batch))
   }
 
   effectsOf(payload: Payload): Iterable<EncodedEffect> {

@@ -18,6 +18,7 @@ import type { MeshClock } from '../../../runtime/scheduling/clock.ts'
 import { empty } from '../../../runtime/scheduling/reused-lists.ts'
 import type { Pool } from '../../../transport/pool.ts'
 import type { LinkedMember, MemberLinks } from '../members/member-links.ts'
+import type { ShardMap } from '../shard-map.ts'
 import type { Envelope } from '../wire/envelope.ts'
 
 /** The calls from the log to leases/granted-leases.ts, while replicas serve reads under a lease. */
@@ -34,6 +35,7 @@ export interface OutboxDeps {
   readonly clock: MeshClock
   readonly pool: Pool
   readonly links: MemberLinks
+  readonly shards: ShardMap
   wake(): void
   shardWithId(id: ShardId): Shard
   readonly writer: { readonly leaseHolders: LeaseHolders | null }
@@ -70,8 +72,10 @@ export class Outbox {
     if (peer === undefined) return
     const body = message.type === 'shard' ? message.body : undefined
     if (body?.type === 'append') this.#sendAppend(peer, message as ShardMessage, body)
-    else if (body?.type === 'ack') this.#queue(peer, message, PLAIN, this.isAckAwaited || !body.isAccepted)
-    else {
+    else if (body?.type === 'ack') {
+      this.#queue(peer, message, PLAIN, this.isAckAwaited || !body.isAccepted)
+      if (this.isAckAwaited) this.#writeNow(peer)
+    } else {
       links.send(peer, message, PLAIN)
       wake()
     }
@@ -97,6 +101,13 @@ export class Outbox {
     pool.context.isFlushDelayed = !isUrgent
     beforeAppend(nodeId, shard, append)
     this.#queue(peer, message, this.#envelope, isUrgent)
+    if (isUrgent && this.demand === 'majority') this.#writeNow(peer)
+  }
+
+  /** The peer then works while this node finishes its step. The messages of several shards rather share one write. */
+  #writeNow({ nodeId }: LinkedMember): void {
+    const { pool, shards } = this.#deps
+    if (shards.sole !== undefined) pool.upLink(nodeId)?.writeNow()
   }
 
   /** Whether the append is a new batch or a read round. Probes, for example, and the entries of a member that lags are not. */
