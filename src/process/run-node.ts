@@ -9,6 +9,7 @@ import { DiskFailure } from '../disk/data-directory.ts'
 import { lostLinesText } from '../runtime/log/line-sink.ts'
 import { Log, type LogThreshold } from '../runtime/log/log.ts'
 import { limitHeapGrowth } from '../runtime/tuning/heap.ts'
+import { raiseInliningBudget } from '../runtime/tuning/inlining.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import { hasSecretFile } from '../transport/secret-file.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
@@ -51,6 +52,7 @@ export async function runNode(command: 'start' | 'edge', argv: readonly string[]
     format: format === 'pretty' || (format === 'auto' && process.stdout.isTTY) ? 'pretty' : 'json',
   })
   limitHeapGrowth()
+  raiseInliningBudget()
   const running = workerNumber === undefined ? new RunningNode(config, log) : createWorker(config, log)
   running.node.state.configFile = configFile
   void running.closed.then(async () => {

@@ -201,6 +201,7 @@ export class Exchange {
    */
   tryAmend(serial: number, body: Buffer, headBytes: number, tailStart: number, end: number): boolean {
     const { counters, gate } = this.context
+    if (this.output.queuedBytes === 0) return false
     if (this.compression !== undefined && end - tailStart >= VALUE_BYTES_MIN) return false
     this.#sendPreamble()
     const lsn = gate === null ? 0 : gate.lsnFor(false)

@@ -7,6 +7,7 @@ import test from 'node:test'
 import type { Message } from '../../../src/raft/messages.ts'
 import { TIMINGS } from '../../../src/runtime/scheduling/timings.ts'
 import { assertTranscript, Scenario, X, Y } from './scenario.ts'
+import type { Command } from './toy-store.ts'
 
 function carries(message: Message, kind: string): boolean {
   return (
@@ -31,6 +32,26 @@ test('a write takes one round trip, the commit follows with the next tick, and t
     B > A  term 1  ack 1:2
     `,
   )
+})
+
+test('a replica acknowledges an entry before applying it only if it fits any copy, and there is no disk', () => {
+  const valueAtAck = (command: Command, hasDisks: boolean): number | undefined => {
+    const cluster = new Scenario({ hasDisks })
+    const replica = cluster.node('B')
+    const send = replica.send.bind(replica)
+    const values: (number | undefined)[] = []
+    replica.send = (to, message) => {
+      values.push(replica.store.get(X))
+      send(to, message)
+    }
+    cluster.write('A', command)
+    cluster.runFor(100)
+    assert.equal(replica.store.get(X), 1)
+    return values[0]
+  }
+  assert.equal(valueAtAck(['set', X, 1], false), undefined)
+  assert.equal(valueAtAck(['add', X, 1], false), 1)
+  assert.equal(valueAtAck(['set', X, 1], true), 1)
 })
 
 test('a write commits with a majority, and not before', () => {

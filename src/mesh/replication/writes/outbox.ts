@@ -5,7 +5,8 @@
  *   append   urgent for the fastest majority, if a reply waits for it, and for lease holders
  *   ack      urgent if its append was awaited, or is refused
  *
- * Either waits in the queue of its link, where later ones are merged into it (wire/open-frame.ts).
+ * Either waits in the queue of its link, where later ones are merged into it (wire/open-frame.ts). One that a reply waits
+ * for is written at once.
  * With an early reply nothing is awaited: the append rides with the reply, and the ack with the coordinator's next request.
  */
 

@@ -102,7 +102,7 @@ export class MeshCatalogs {
     handlers.bind('catalog-position', (from, { correlation, fields }) =>
       from.reply(correlation, this.#ordered[fields[0]]!.catalog.position),
     )
-    replication.beforeEntries((link) => this.#sendOrdered(link))
+    replication.beforeEntries(this.#sendOrdered)
   }
 
   /** True if a change could reach a majority now. */
@@ -285,7 +285,7 @@ export class MeshCatalogs {
     return [...this.linkedDataNodes, ...this.#edges]
   }
 
-  #sendOrdered(link: Link | undefined): void {
+  readonly #sendOrdered = (link: Link | undefined): void => {
     for (let at = 0; at < this.#ordered.length; at++) this.#ordered[at]!.send(link)
   }
 
