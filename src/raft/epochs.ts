@@ -58,7 +58,7 @@ export function placeholderDescriptor(slots: SlotSet): Descriptor {
  */
 export function successorsOf({ hasWonForcedElection, primary, state }: Shard): Descriptor[] | null {
   if (hasWonForcedElection) return [afterForcedElection(state)]
-  if (primary === null) return null
+  if (primary === null || state.log.seal === null) return null
   const { configuration, descriptor, log, seal } = state
   if (seal === null || seal.kind === 'freeze' || seal.index > log.commitIndex) return null
   // A forced election may be replacing the source of a merge, and the commit may be known only from a peer.

@@ -113,7 +113,7 @@ export class Shard {
   step(from: Member, header: Header, body: Body): void {
     const { state } = this
     if (this.#finalCommitIndex !== null) assertionFailed('A retired shard must receive no message.')
-    this.adoptConfiguration(header.configuration)
+    if (header.configuration !== state.configuration) this.adoptConfiguration(header.configuration)
     if (body.type === 'vote-request' && this.#isDisruptive(from, header, body)) {
       this.#refusedMs = state.host.monotonicMs()
       return state.send(from, { type: 'vote-reply', round: body.round, ...ballotOf(state, false) })

@@ -279,10 +279,12 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.tryAmend(serial, body, headBytes, tailStart, end)
   }
 
-  /** Writes the queue without waiting for the flush, unless input is still to be handled whose answers could share the write. */
+  /** Sends delayed frames without waiting for a flush, unless input is still to be handled whose answers could share the write. */
   writeNow(): void {
-    if (this.#exchange.isReading && this.#hasMoreInput) return
-    if (this.state === 'up' && !this.#isCorked) this.#exchange.output.flush(this.#wire!)
+    const { isReading, output } = this.#exchange
+    if (!(isReading && this.#hasMoreInput) && this.state === 'up' && !this.#isCorked)
+      output.flush(this.#wire!)
+    if (output.queuedBytes > 0) this.#exchange.scheduleFlush()
   }
 
   /** Sends the frames whose flush was delayed. */

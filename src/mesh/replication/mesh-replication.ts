@@ -24,6 +24,7 @@ import { FIRST_EPOCH } from '../placement/epoch.ts'
 import { GrantedLeases } from './leases/granted-leases.ts'
 import { HeldLeases } from './leases/held-leases.ts'
 import { LocalCopies } from './local-copies.ts'
+import type { LinkedMember } from './members/member-links.ts'
 import { ModeSwitch } from './members/mode-switch.ts'
 import type { PeerPort } from './peer-port.ts'
 import { PrimaryLease } from './reads/primary-lease.ts'
@@ -605,7 +606,7 @@ export class MeshReplication {
     this.#tracer?.beforeApply(nodeId, body)
   }
 
-  #afterReceive(nodeId: string): void {
+  #afterReceive({ nodeId }: LinkedMember): void {
     this.watchHistory.setHidden(false)
     if (this.grantedLeases.count > 0)
       this.grantedLeases.onAcknowledged(nodeId, progressOf(this.host.shards.sole, nodeId)?.matchIndex ?? 0)
@@ -679,10 +680,13 @@ export class MeshReplication {
 
   #hostListeners(): HostListeners {
     return {
-      afterStep: (scope) => this.#afterStep(scope),
-      beforeReceive: (nodeId, message, envelope) => this.#beforeReceive(nodeId, message, envelope),
-      afterReceive: ({ nodeId }) => this.#afterReceive(nodeId),
-      beforeAppend: (nodeId, shard, append) => this.#tracer?.beforeAppend(nodeId, shard, append),
+      afterStep: this.#afterStep.bind(this),
+      beforeReceive: this.#beforeReceive.bind(this),
+      afterReceive: this.#afterReceive.bind(this),
+      beforeAppend:
+        this.#deps.node.spans === null
+          ? undefined
+          : (nodeId, shard, append) => this.#tracer!.beforeAppend(nodeId, shard, append),
       onLinkChanged: () => this.primaryLease.update(),
       onCompatibleHistory: (nodeId) => this.#listeners.onCompatibleHistory(nodeId),
       onConflictingHistory: (nodeId) => this.#listeners.onConflictingHistory(nodeId),

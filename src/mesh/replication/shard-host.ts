@@ -76,7 +76,8 @@ export interface HostListeners {
   /** Called before Raft sees an append or a sync from this node. */
   beforeReceive(nodeId: NodeId, message: ShardMessage, envelope: Envelope): void
   afterReceive(peer: LinkedMember): void
-  beforeAppend(nodeId: NodeId, shard: Shard, append: Append): void
+  /** Undefined unless the node is tracing. */
+  readonly beforeAppend: ((nodeId: NodeId, shard: Shard, append: Append) => void) | undefined
   onLinkChanged(): void
   /** This node has accepted all descriptors of that one. */
   onCompatibleHistory(nodeId: NodeId): void
@@ -231,7 +232,7 @@ export class ShardHost {
       {
         onLinkUp: (member) => this.#onLinkUp(member),
         onLinkDown: ({ member }) => this.#onLinkChanged(() => this.table.onLinkDown(member)),
-        onMessage: (peer, message, envelope) => this.#receive(peer, message, envelope),
+        onMessage: this.#receive.bind(this),
         onSelfGone: (isForgotten) => this.#onSelfGone(isForgotten),
       },
     )
@@ -257,7 +258,7 @@ export class ShardHost {
   /** Releases the acks that were waiting for records which are durable by now. */
   releaseAcks(): void {
     // The sync has already gathered the acks, so they need no further delay.
-    this.outbox.isAckAwaited = true
+    this.outbox.ackDeparture = 'flush'
     this.table.heldMessages?.release()
   }
 
@@ -370,7 +371,7 @@ export class ShardHost {
       random: () => pool.ports.random(),
       linkedMember: links.memberAt,
       isLinked: links.has,
-      send: (to, message) => outbox.send(to, message),
+      send: outbox.send,
     }
     const table = new ShardTable(host)
     table.restore(shards, lineage, LINK_SILENCE_MS)
@@ -438,7 +439,7 @@ export class ShardHost {
     const configuration = shard?.state.configuration
     const { version } = this.table
     const { confirmedReadCount } = this.replies
-    outbox.isAckAwaited = envelope.isAwaited
+    outbox.ackDeparture = envelope.isAwaited ? 'now' : 'delayed'
     this.table.receive(peer.member, message)
     // Elections, reconfigurations and merges advance in ticks, and should not wait for the next regular one.
     const isRoutine =

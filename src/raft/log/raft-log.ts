@@ -59,6 +59,8 @@ export class RaftLog implements History {
   #appendedBytes = 0
   #offset: number
   #committedSeal: Seal | null
+  /** The index of the last entry that is not a batch. No other entry changes the seal. */
+  #lastControlIndex = 0
 
   constructor({ counters, store }: LogPorts, { history, seal }: LogBase = EMPTY) {
     const { lastIndex, terms } = history
@@ -150,13 +152,16 @@ export class RaftLog implements History {
     const bytes = bytesOf(entry)
     this.#appendedBytes += bytes
     this.bytes += bytes
+    if (entry.kind === 'batch') return
+    this.#lastControlIndex = index
     this.seal = sealAfter(entry, this.seal)
   }
 
   commitThrough(index: number): void {
     if (index > this.lastIndex) assertionFailed('A committed entry must exist.', { index, ...this.#state() })
-    while (this.commitIndex < index)
+    while (this.commitIndex < Math.min(index, this.#lastControlIndex))
       this.#committedSeal = sealAfter(this.entryAt(++this.commitIndex), this.#committedSeal)
+    if (index > this.commitIndex) this.commitIndex = index
   }
 
   /** The keys that the entries in (after, through] changed, and perhaps some later ones. Null if they are not known. */

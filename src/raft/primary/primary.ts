@@ -61,6 +61,8 @@ export class Primary implements Appender, MemberHealth {
   readonly #followers = new Map<Member, Progress>()
   readonly #syncBackoffs = new Map<NodeId, Backoff>()
   #sequence = 0
+  /** The end of the log at the last flush. */
+  #flushedIndex = 0
   /** The configuration is committed once a quorum of its voters has this stamp and the entries up to this index. */
   #barrier: ConfigurationStamp & { readonly index: number }
   /** See `requestUnconfirmedWrites`. In between, it is the stamp of the configuration that a majority must get. */
@@ -151,6 +153,11 @@ export class Primary implements Appender, MemberHealth {
     if (this.#transfer !== null) return true
     for (const progress of this.#followers.values()) if (progress.hasUnsent) return true
     return false
+  }
+
+  /** Whether the last flush has left nothing to send, and no entry has been appended since. */
+  get hasSentAll(): boolean {
+    return this.#flushedIndex === this.#state.log.lastIndex && !this.hasUnsent
   }
 
   get replicatedIndex(): number {
@@ -355,6 +362,7 @@ export class Primary implements Appender, MemberHealth {
     for (const progress of this.#followers.values())
       if (progress.matchIndex < log.commitIndex)
         progress.flush(configuration.voters.includes(progress.member))
+    this.#flushedIndex = log.lastIndex
     this.antiEntropy.flush()
     this.#trimLog()
     const transfer = this.#transfer

@@ -6,7 +6,7 @@
  * only some of them. The flush is therefore delayed as long as each iteration adds writes, up to a limit. It never
  * sleeps, but finding out that no write follows takes an immediate and an empty iteration.
  *
- * A lone client would pay that for every write. So once several groups in a row have seen no other input, a flush follows the
+ * A lone client would pay that for every write. So once several groups in a row have had work from only one input, a flush follows the
  * input that asks for it directly. An occasional group still waits, to notice when others have become active.
  *
  * To all other components, the iterations of one group look like a single long iteration.
@@ -43,7 +43,9 @@ export class GroupCommit implements InputObserver {
   #sinceMs = 0
   #inputDepth = 0
   #followsInput = false
-  /** The groups since other input has last arrived while one was waiting. */
+  /** The input that is being handled has arrived while a group was waiting. */
+  #isLaterInput = false
+  /** The groups since such input has last added to one. */
   #loneGroupCount = 0
 
   constructor(ports: GroupCommitPorts) {
@@ -52,6 +54,7 @@ export class GroupCommit implements InputObserver {
 
   /** Schedules a flush. */
   wake(): void {
+    if (this.#isLaterInput) this.#loneGroupCount = 0
     if (this.isScheduled) return
     this.isScheduled = true
     const count = this.#inputDepth > 0 ? ++this.#loneGroupCount : 0
@@ -60,11 +63,13 @@ export class GroupCommit implements InputObserver {
   }
 
   onInputStart(): void {
-    if (this.#inputDepth++ === 0 && this.isScheduled) this.#loneGroupCount = 0
+    if (this.#inputDepth++ === 0) this.#isLaterInput = this.isScheduled
   }
 
   onInputEnd(): void {
-    if (--this.#inputDepth === 0 && this.#followsInput) this.#flush()
+    if (--this.#inputDepth > 0) return
+    this.#isLaterInput = false
+    if (this.#followsInput) this.#flush()
   }
 
   readonly #onIterationEnd = (): void => {

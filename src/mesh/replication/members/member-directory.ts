@@ -144,7 +144,7 @@ export class MemberDirectory implements Membership {
   }
 
   isWithdrawn(nodeId: NodeId): boolean {
-    return this.#deps.members.peerStatuses.isWithdrawn(nodeId)
+    return this.#deps.members.peerStatuses.diskOf(nodeId).isWithdrawn
   }
 
   isSlow(nodeId: NodeId): boolean {

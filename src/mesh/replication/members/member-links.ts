@@ -173,11 +173,14 @@ export class MemberLinks {
     }
   }
 
-  /** Raft bounds what is in flight, and a frame that was shed would cost it a retry, so the link's limit does not apply. */
-  send(peer: LinkedMember, message: Message, envelope: Envelope): void {
+  /**
+   * Returns the link on which the message was queued, if any. Raft bounds what is in flight, and a frame that was shed would cost it a
+   * retry, so the link's limit does not apply.
+   */
+  send(peer: LinkedMember, message: Message, envelope: Envelope): Link | undefined {
     const { pool, space } = this.#deps
     const link = pool.upLink(peer.nodeId)
-    if (link === undefined || !link.isUsable) return
+    if (link === undefined || !link.isUsable) return undefined
     const isOfShard = message.type === 'shard'
     if (isOfShard && carriesEntries(message.body)) this.beforeEntries(link)
     const out = this.#out
@@ -188,6 +191,7 @@ export class MemberLinks {
       peer.openFrame.queue(link, message, envelope.isAwaited, out)
     else link.forceSend(isCheck(message) ? verbs.shardCheck : verbs.shard, NO_FIELDS, out.bytes, out.length)
     out.clear()
+    return link
   }
 
   /** Trace contexts name their append by its sequence number, so that must reach the member. */

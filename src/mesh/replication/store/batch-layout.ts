@@ -25,12 +25,12 @@ export function isBatch(span: PayloadSpan): boolean {
   return span.length >= TRAILER_BYTES && effectsEndOf(span) >= span.start
 }
 
-export function effectsEndOf(batch: PayloadSpan): number {
-  return messagesEndOf(batch) - batch.bytes.readUInt32LE(batch.end - TRAILER_BYTES)
+export function effectsEndOf({ bytes, end }: PayloadSpan): number {
+  return end - TRAILER_BYTES - bytes.readUInt32LE(end - 4) - bytes.readUInt32LE(end - TRAILER_BYTES)
 }
 
-function messagesEndOf({ bytes, end }: PayloadSpan): number {
-  return end - TRAILER_BYTES - bytes.readUInt32LE(end - 4)
+function messagesEndOf(batch: PayloadSpan): number {
+  return effectsEndOf(batch) + batch.bytes.readUInt32LE(batch.end - TRAILER_BYTES)
 }
 
 /** Returns undefined if the batch has none. */

@@ -5,8 +5,7 @@
  *   append   urgent for the fastest majority, if a reply waits for it, and for lease holders
  *   ack      urgent if its append was awaited, or is refused
  *
- * Either waits in the queue of its link, where later ones are merged into it (wire/open-frame.ts). One that a reply waits
- * for is written at once.
+ * The others wait in the queue of their link, where later ones are merged into them (wire/open-frame.ts).
  * With an early reply nothing is awaited: the append rides with the reply, and the ack with the coordinator's next request.
  */
 
@@ -41,11 +40,14 @@ export interface OutboxDeps {
   shardWithId(id: ShardId): Shard
   readonly writer: { readonly leaseHolders: LeaseHolders | null }
   /** Called before entries are sent to a node. */
-  beforeAppend(nodeId: string, shard: Shard, append: Append): void
+  readonly beforeAppend: ((nodeId: string, shard: Shard, append: Append) => void) | undefined
 }
 
 /** Who must acknowledge the appends that are being sent before a reply can leave. */
 export type Demand = 'nobody' | 'majority' | 'all'
+
+/** When a message leaves: at once, so that the peer works while this node finishes its step; with the next flush; or after a delay. */
+type Departure = 'now' | 'flush' | 'delayed'
 
 const DELAY_MS = 5
 const RERANK_INTERVAL_MS = 1000
@@ -53,8 +55,8 @@ const PLAIN: Envelope = { isAwaited: true, visibleIndex: 0 }
 
 export class Outbox {
   demand: Demand = 'majority'
-  /** Set while an append is processed whose ack is awaited. */
-  isAckAwaited = true
+  /** Set for each append that is processed, and for the acks that have waited for the disk. */
+  ackDeparture: Departure = 'flush'
   readonly #deps: OutboxDeps
   /** The nodes whose links have delayed messages. */
   readonly #unsent: string[] = []
@@ -67,16 +69,15 @@ export class Outbox {
     this.#deps = deps
   }
 
-  send(to: Member, message: Message): void {
+  readonly send = (to: Member, message: Message): void => {
     const { links, wake } = this.#deps
     const peer = links.get(to)
     if (peer === undefined) return
     const body = message.type === 'shard' ? message.body : undefined
     if (body?.type === 'append') this.#sendAppend(peer, message as ShardMessage, body)
-    else if (body?.type === 'ack') {
-      this.#queue(peer, message, PLAIN, this.isAckAwaited || !body.isAccepted)
-      if (this.isAckAwaited) this.#writeNow(peer)
-    } else {
+    else if (body?.type === 'ack')
+      this.#queue(peer, message, PLAIN, body.isAccepted ? this.ackDeparture : 'flush')
+    else {
       links.send(peer, message, PLAIN)
       wake()
     }
@@ -100,15 +101,13 @@ export class Outbox {
     this.#envelope.isAwaited = isUrgent || this.demand !== 'nobody'
     this.#envelope.visibleIndex = leaseHolders?.visibleIndexFor(nodeId) ?? 0
     pool.context.isFlushDelayed = !isUrgent
-    beforeAppend(nodeId, shard, append)
-    this.#queue(peer, message, this.#envelope, isUrgent)
-    if (isUrgent && this.demand === 'majority') this.#writeNow(peer)
-  }
-
-  /** The peer then works while this node finishes its step. The messages of several shards rather share one write. */
-  #writeNow({ nodeId }: LinkedMember): void {
-    const { pool, shards } = this.#deps
-    if (shards.sole !== undefined) pool.upLink(nodeId)?.writeNow()
+    beforeAppend?.(nodeId, shard, append)
+    this.#queue(
+      peer,
+      message,
+      this.#envelope,
+      !isUrgent ? 'delayed' : this.demand === 'majority' ? 'now' : 'flush',
+    )
   }
 
   /** Whether the append is a new batch or a read round. Probes, for example, and the entries of a member that lags are not. */
@@ -119,12 +118,15 @@ export class Outbox {
     )
   }
 
-  #queue(peer: LinkedMember, message: Message, envelope: Envelope, isUrgent: boolean): void {
-    const { clock, links, pool } = this.#deps
-    pool.context.isFlushDelayed = !isUrgent
-    links.send(peer, message, envelope)
+  #queue(peer: LinkedMember, message: Message, envelope: Envelope, departure: Departure): void {
+    const { clock, links, pool, shards } = this.#deps
+    // The messages of several shards rather share one write.
+    const isWrittenNow = departure === 'now' && shards.sole !== undefined
+    pool.context.isFlushDelayed = isWrittenNow || departure === 'delayed'
+    const link = links.send(peer, message, envelope)
     pool.context.isFlushDelayed = false
-    if (isUrgent || this.#unsent.includes(peer.nodeId)) return
+    if (isWrittenNow) link?.writeNow()
+    if (departure !== 'delayed' || this.#unsent.includes(peer.nodeId)) return
     if (this.#unsent.push(peer.nodeId) === 1) clock.after(DELAY_MS, this.#onDelayOver)
   }
 
@@ -138,9 +140,9 @@ export class Outbox {
     if (this.demand !== 'majority') return this.demand === 'all'
     const { voters } = state.configuration
     const fastest = this.fastest.get(state.descriptor.id)
+    if (fastest === member) return true
     // With more than three voters, several acks make a majority, and only the last of them is known.
-    if (peersForMajority(voters.length - 1) !== 1 || fastest === undefined) return voters.includes(member)
-    return fastest === member
+    return (fastest === undefined || peersForMajority(voters.length - 1) !== 1) && voters.includes(member)
   }
 
   /** The head start of the fastest member would keep it in front, so now and then all members get the same chance. */

@@ -93,7 +93,7 @@ export class PendingReplies {
       if (!hasNewAwaited(queue)) continue
       if (demand !== 'all') demand = queue.kind === 'all' ? 'all' : 'majority'
       // The entries have left with nobody waiting for them, so the members are holding back their acks.
-      if (queue.kind !== 'reads' && queue.shard.primary?.hasUnsent === false) queue.shard.primary.readIndex()
+      if (queue.kind !== 'reads' && queue.shard.primary?.hasSentAll === true) queue.shard.primary.readIndex()
     }
     return demand
   }

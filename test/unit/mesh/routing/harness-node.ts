@@ -249,9 +249,10 @@ export class HarnessNode {
         const held = this.#harness.node(peer.nodeId).#heldAcksFor(message)
         const copies = [copyOf(message as ShardMessage), { ...envelope }] as const
         if (held !== undefined) return void held.push(() => send(peer, ...copies))
-      } else if (this.dropsFramesTo.has(peer.nodeId)) return
-      if (body?.type === 'append' && body.entries.length > 0 && this.dropsEntriesTo.has(peer.nodeId)) return
-      send(peer, message, envelope)
+      } else if (this.dropsFramesTo.has(peer.nodeId)) return undefined
+      if (body?.type === 'append' && body.entries.length > 0 && this.dropsEntriesTo.has(peer.nodeId))
+        return undefined
+      return send(peer, message, envelope)
     }
   }
 
