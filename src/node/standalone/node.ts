@@ -59,8 +59,8 @@ import { TracedConnection } from './traced-connection.ts'
 
 /** Lower bound for `maxmemory-clients`, as in Redis. A smaller limit would disconnect the operator trying to raise it. */
 const CLIENTS_BYTES_MIN = 128 * 1024
-/** Interval between lazy-free steps while deleted collections are waiting to be freed. */
-const LAZY_FREE_INTERVAL_MS = 4
+/** While deleted collections are waiting to be freed: the interval between slices of that work, and the limits of one. */
+const LAZY_FREE = { intervalMs: 4, sliceUs: 500, stepsMax: 16 }
 /** Above maxmemory, entries are evicted in small steps to avoid latency spikes. */
 const EVICTIONS_PER_STEP_MAX = 128
 const EVICTION_INTERVAL_MS = 2
@@ -206,8 +206,8 @@ export class Node {
         run: () => this.#activeExpiry.resume(),
       },
       {
-        intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleDelayMs : LAZY_FREE_INTERVAL_MS),
-        run: () => void lazyFree.step(),
+        intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleDelayMs : LAZY_FREE.intervalMs),
+        run: () => this.#freeDeleted(),
       },
       {
         intervalMs: () => (isEvicting ? EVICTION_INTERVAL_MS : this.#cycleDelayMs),
@@ -224,6 +224,14 @@ export class Node {
       },
       this.#reclaimStep(),
     ]
+  }
+
+  #freeDeleted(): void {
+    const { ports } = this.state
+    const { lazyFree } = this.space.entries.large
+    const endUs = ports.monotonicUs() + LAZY_FREE.sliceUs
+    for (let steps = 0; steps < LAZY_FREE.stepsMax; steps++)
+      if (!lazyFree.step() || ports.monotonicUs() >= endUs) return
   }
 
   #createReclaimer(): MemoryReclaimer {

@@ -89,8 +89,10 @@ const FREED_ON_REMOVAL = 4096
 const FREED_PER_STEP = 1024
 /** Freeing a larger collection is deferred entirely: even its first elements are scattered in memory and slow to free. */
 const DEFER_THRESHOLD_BYTES = 262_144
+/** Freeing this many elements takes about as long as the rest of a request. */
+const DEFER_THRESHOLD_ELEMENTS = 256
 /** Once this many collections are queued, each removal frees some elements itself, so removals cannot outpace freeing. */
-const DEFERRED_MAX = 64
+const DEFERRED_MAX = 256
 
 /**
  * Frees the memory of removed large collections. The key is removed at once; the memory of its value is freed in small steps, so
@@ -108,7 +110,9 @@ class LazyFree {
 
   /** Takes ownership of a collection that is no longer referenced. */
   take(value: LargeValue): void {
-    const isLarge = value.bytes + value.arenaBytes > DEFER_THRESHOLD_BYTES
+    const isLarge =
+      value.bytes + value.arenaBytes > DEFER_THRESHOLD_BYTES ||
+      (value.elements?.count ?? 0) > DEFER_THRESHOLD_ELEMENTS
     const isDeferred = isLarge && this.#waiting.length < DEFERRED_MAX
     if (isDeferred || !value.release(FREED_ON_REMOVAL)) this.#waiting.push(value)
   }

@@ -58,20 +58,32 @@ for (const isSorted of [false, true]) {
   })
 }
 
+test('a removal frees a few hundred elements itself, and leaves more to the background', () => {
+  const space = makeSpace()
+  const { lazyFree } = space.entries.large
+  const emptyBytes = space.usedBytes()
+  space.remove(add(space, 'a', false, 200))
+  assert.equal(space.usedBytes(), emptyBytes)
+  space.remove(add(space, 'a', false, 1000))
+  assert.equal(lazyFree.waitingCount, 1)
+  while (lazyFree.step());
+  assert.equal(space.usedBytes(), emptyBytes)
+})
+
 test('removals that are faster than the background work free some memory themselves', () => {
   const space = makeSpace()
   const { lazyFree } = space.entries.large
   const emptyBytes = space.usedBytes()
   const emptied: number[] = []
-  for (let i = 0; i < 80; i++) {
+  for (let i = 0; i < 272; i++) {
     const before = space.usedBytes()
-    const ref = add(space, 'a', false, 10_000)
+    const ref = add(space, 'a', false, 1000)
     const grownBytes = space.usedBytes() - before
     space.remove(ref)
     emptied.push((before + grownBytes - space.usedBytes()) / grownBytes)
   }
-  assert.ok(emptied.slice(0, 64).every((share) => share < 0.01))
-  assert.ok(emptied.slice(64).every((share) => share > 0.2))
+  assert.ok(emptied.slice(0, 256).every((share) => share < 0.05))
+  assert.ok(emptied.slice(256).every((share) => share > 0.2))
   while (lazyFree.step());
   assert.equal(space.usedBytes(), emptyBytes)
 })
