@@ -471,9 +471,9 @@ export class Connection implements AccountOwner, PermitWaiter {
   /** Call when a turn has ended or a placeholder was filled. */
   #sendReplies(): void {
     const isComplete = this.pending.openCount === 0
-    const isAwaited = isComplete && this.#repliesAtOnce && !this.isRunning && this.#pauseFlags === 0
+    const isUrgent = isComplete && this.#repliesAtOnce && !this.isRunning && this.#pauseFlags === 0
     if (isComplete) this.#repliesAtOnce = false
-    if (isAwaited && this.#context.hasDeferredWork?.() !== true) {
+    if (isUrgent && this.#context.hasDeferredWork?.() !== true) {
       this.isCorked = false
       this.flush()
     } else if (isComplete || this.pending.hasReleasable) this.#scheduleFlush()

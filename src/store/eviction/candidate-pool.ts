@@ -1,7 +1,8 @@
 /**
  * The best eviction candidates so far, kept across sampling rounds as in Redis. A candidate is identified by slot, hash
  * and ref, so no key is copied, and is valid while the index holds exactly that pair. An entry that moved drops out: it
- * was either written to, or defragmented and will be sampled again. Does not allocate after construction.
+ * was either written to, or defragmented and will be sampled again. So does the second copy of an entry that was sampled twice,
+ * once the first is evicted. Does not allocate after construction.
  */
 
 /** Twice the size of Redis's pool, because one round of sampling serves several evictions. */

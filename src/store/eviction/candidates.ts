@@ -20,6 +20,8 @@ const PARTS_PER_ROUND = 8
 /** Enough for the highest `maxmemory-samples`, even if each part has only one key. */
 const ROUNDS_PER_EVICTION_MAX = 16
 const UNRANKED_MAX = 128
+/** Where few keys are eligible, a part is large. Once an eviction has read this many entries, it takes the best that it has found. */
+const VISITS_PER_EVICTION_MAX = 4096
 
 const CRITERIA = ['lru', 'lfu', 'ttl', 'random'] as const
 
@@ -40,6 +42,8 @@ export class Candidates {
   readonly #pool = new CandidatePool()
   /** The eligible entries that have been sampled, less `samples` for each eviction. */
   #unspentSamples = 0
+  /** The entries that have been read for the current eviction, whether eligible or not. */
+  #visitedCount = 0
   readonly #drawnSlots = new Int32Array(PARTS_PER_ROUND)
   /** Samples whose entries have not been read yet. */
   readonly #unranked = {
@@ -89,10 +93,13 @@ export class Candidates {
   /** Returns the entry to evict next, or 0 if there is none. */
   takeBest(): number {
     const { samples } = this.#settings
+    this.#visitedCount = 0
     for (let round = 0; round < ROUNDS_PER_EVICTION_MAX; round++) {
-      const ref = this.#unspentSamples >= samples ? this.#takeFromPool() : 0
+      const hasSampledEnough =
+        this.#unspentSamples >= samples || this.#visitedCount >= VISITS_PER_EVICTION_MAX
+      const ref = hasSampledEnough ? this.#takeFromPool() : 0
       if (ref !== 0) {
-        this.#unspentSamples -= samples
+        this.#unspentSamples = Math.max(0, this.#unspentSamples - samples)
         return ref
       }
       if (!this.#sampleRound()) return 0
@@ -142,6 +149,7 @@ export class Candidates {
       const partCount = this.#partCountOf(slots[i]!)
       const part = (this.#random32() >>> 1) % partCount
       this.#space.index.eachInPart(slots[i]!, part, partCount, this.#addSample)
+      if (this.#visitedCount >= VISITS_PER_EVICTION_MAX) break
     }
     this.#rankSamples()
     return true
@@ -149,6 +157,7 @@ export class Candidates {
 
   readonly #addSample = (slot: number, hash: number, ref: number): void => {
     const unranked = this.#unranked
+    this.#visitedCount++
     if (unranked.count === UNRANKED_MAX) this.#rankSamples()
     unranked.slots[unranked.count] = slot
     unranked.hashes[unranked.count] = hash

@@ -1,6 +1,6 @@
 /**
- * Picks a random hash slot weighted by entry count, so a random entry from that slot is a uniform sample however skewed
- * the key distribution is.
+ * Picks a random hash slot weighted by its number of entries, so a random entry from that slot is a uniform sample however skewed
+ * the key distribution is. The owner decides what it counts as an entry: a key, or a part of the slot's table (candidates.ts).
  *
  * A draw selects an entry position, and finds its slot in the prefix sums of the slot counts. A full cache draws two or three times
  * per write, so the search starts from a guide table (Chen and Asau's indexed search) and takes about two steps.

@@ -119,6 +119,17 @@ for (const policy of POLICIES.filter((name) => name.startsWith('volatile'))) {
     assert.equal(fixture.has('{slot}:volatile'), false)
     assert.equal(fixture.space.keyCount[0], 9000)
   })
+
+  test(`${policy} reads a large slot with few expiries only once for an eviction`, (t) => {
+    const fixture = new Fixture(policy, 3)
+    for (const key of names('{slot}', 9000)) fixture.set(key)
+    for (const key of names('{slot}:volatile', 2)) fixture.set(key, START_MS + 5000)
+    fixture.eviction.settings.maxmemoryBytes = fixture.space.usedBytes() - 1
+    const eachInPart = t.mock.method(fixture.space.index, 'eachInPart')
+    assert.equal(fixture.eviction.reclaimMemory(), true)
+    assert.equal(fixture.space.keyCount[0], 9001)
+    assert.equal(eachInPart.mock.callCount(), 1)
+  })
 }
 
 test('noeviction refuses and removes nothing', () => {

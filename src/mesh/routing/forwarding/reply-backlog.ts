@@ -607,11 +607,16 @@ export class FrameFlowControl implements ReplyFlowControl {
     this.#frame = frame
     this.#client = -1
     this.#from = this.#longBytes = 0
-    this.#source = null
     this.#isCongested = false
     if (this.isFull) this.#onCongested()
     this.#timeSlice.begin()
     return this
+  }
+
+  /** Call before the object waits for its next frame, so that it keeps no closed link or large reply alive. */
+  end(): void {
+    this.#link = NO_LINK
+    this.#source = null
   }
 
   #onCongested(): void {

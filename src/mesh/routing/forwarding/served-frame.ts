@@ -111,6 +111,7 @@ export class ServedFrame {
   #recycle(): void {
     if (this.#isInUse || !this.#forwarded.isReusable) return
     this.#from = this.#traced = null
+    this.#flow.end()
     this.#deps.framePool.release(this)
   }
 }
