@@ -60,6 +60,7 @@ export class Follower {
   /**
    * Nothing can run between such an ack and the entries' application, so the primary's replies need not wait for that. A crash in
    * between loses no more than one just after it, unless the member has a disk. A learner may run out of memory, which a voter ignores.
+   * If the copy turns out to be damaged, the log still has the entries, and the next ack reports the damage.
    */
   #mayAckBeforeApplying(entries: readonly Entry[]): boolean {
     const { host, isVoter } = this.#state

@@ -3,7 +3,7 @@
  * assumes what a TCP link provides: a loss is followed, at both ends, by the end of the link.
  *
  * Every write takes an append and an ack, so both the sender and the decoder reuse their objects. A `ShardMessage` is therefore valid
- * only during the call that it is passed to. Whoever needs it for longer calls `copyOf`.
+ * only during the call that it is passed to. A sender that needs it for longer calls `copyOf`.
  */
 import type { Configuration, Descriptor, ForcedElection, ShardId } from './descriptor.ts'
 import type { Entry } from './log/entry.ts'
@@ -223,7 +223,10 @@ export type Message = ShardMessage | DescriptorsMessage | ChangedDescriptorsMess
 /** A message that its owner changes for each use. */
 export type Reused<Content> = { -readonly [Name in keyof Content]: Content[Name] }
 
-/** Returns a message that stays valid. It shares the entries, which are valid until their log trims them. */
+/**
+ * Returns an outgoing message that stays valid. It shares the entries, which are valid until their log trims them. That is not enough
+ * for a decoded message, whose entries and commit position are reused too.
+ */
 export function copyOf({ body, header }: ShardMessage): ShardMessage {
   return { type: 'shard', header: { ...header }, body: copyOfBody(body) }
 }

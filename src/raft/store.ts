@@ -95,7 +95,7 @@ export interface Store {
   createPayloadStorage(): PayloadStorage
   /** Applies a batch to a whole copy. Returns false if an effect did not fit it. A flush affects only `slots`. */
   applyBatch(bytes: Payload, slots: SlotSet): boolean
-  /** Whether `applyBatch` would succeed whatever keys and values the copy holds. It may answer false although that is so. */
+  /** Whether `applyBatch` would succeed whatever keys and values an undamaged copy holds. It may answer false although that is so. */
   fitsAnyCopy(bytes: Payload): boolean
   /** The effects of a batch, in order. They stay valid as long as its bytes do. */
   effectsOf(bytes: Payload): Iterable<Effect>

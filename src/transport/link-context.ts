@@ -101,8 +101,8 @@ export class LinkContext {
   readonly arrival: IncomingFrame
   readonly reply: PeerReply
   /**
-   * While true, small writes do not schedule a flush. They are sent with the link's next urgent frame, or when the link
-   * is passed to `onOutput`.
+   * While true, small writes do not schedule a flush. They are sent with the link's next urgent frame, or by its
+   * `scheduleFlush` or `writeNow`.
    */
   isFlushDelayed: boolean
   inputObserver = NO_INPUT_OBSERVER

@@ -545,7 +545,7 @@ export class MeshReplication {
     this.rebalance.onTick(nowMs)
   }
 
-  /** Called at the end of each event loop iteration, before the replies to forwarded requests are sent. */
+  /** Called at the end of an event loop iteration in which replication was woken, before the replies to forwarded requests are sent. */
   flush(): void {
     for (const shard of this.host.shards.all) {
       if (shard.primary === null) continue

@@ -281,7 +281,7 @@ export class ShardHost {
     this.replies.onTick()
   }
 
-  /** Called at the end of each event loop iteration. */
+  /** Called at the end of an event loop iteration in which replication was woken. */
   flush(): void {
     this.links.reportChanges()
     this.writer.propose()

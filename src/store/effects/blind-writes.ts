@@ -1,5 +1,5 @@
 /**
- * Recognizes effects that fit any copy, whatever it holds: those that set a string, with a version that is newer than all others.
+ * Recognizes effects that fit any undamaged copy: those that set a string. The primary has given each a newer version than the key had.
  * Other effects may depend on the key's present value or version, or must be decoded before they are known to be valid.
  */
 import { TYPE_STRING } from '../entry.ts'

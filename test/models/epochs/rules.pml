@@ -5,7 +5,7 @@
 
 /* ---- Seals ---- */
 
-/* A seal applies only to the shard that appended it, so a forced election voids it (Log.sealOf). */
+/* A seal applies only to the shard that appended it, so a forced election voids it (ShardState.seal). */
 #define LAST_SEAL(r) entry[r.position].lastSeal
 #ifdef SEAL_OUTLIVES_FORCE
 #define SEALED_EPOCH(r) (entry[r.epoch].kind == FORCED -> entry[r.epoch].appendedIn : r.epoch)

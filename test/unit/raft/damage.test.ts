@@ -173,6 +173,21 @@ test('a damaged replica acknowledges nothing until it has been synced', () => {
   assert.equal(cluster.node('B').store.get(X), 1)
 })
 
+test('a write survives its primary if the replica acknowledged it, and then failed to apply it', (t) => {
+  const cluster = withTwoKeys()
+  cluster.cut('C')
+  t.mock.method(cluster.node('B').store, 'applyBatch', () => false, { times: 1 })
+  cluster.invariants.onDamaged('B')
+  cluster.hold('A', 'B', /sync/)
+  const write = cluster.write('A', ['set', X, 2])
+  assert.equal(write.shard.outcomeOf(write.position), 'committed')
+  assert.equal(cluster.shard('B').state.isWhole, false)
+  cluster.cut('A')
+  cluster.heal('BC')
+  cluster.runUntilPrimary('C')
+  assert.equal(cluster.node('C').store.get(X), 2)
+})
+
 test('anti-entropy finds equal copies equal, also while entries are in flight', () => {
   const cluster = withTwoKeys()
   cluster.moveAway('C', 30)

@@ -294,7 +294,7 @@ export class MemberLinks {
     this.#listeners.onLinkDown(peer)
   }
 
-  /** The transport reuses its buffer. A log copies short batches, but keeps long ones, and the data of a sync outlives its frame. */
+  /** The transport reuses its buffer. A log keeps the batches that are too long to copy, and the data of a sync outlives its frame. */
   readonly #onFrame = ({ peer: { id } }: PeerChannel, { bytes, end, start }: IncomingFrame): void => {
     if (end - start <= COPIED_BYTES_MAX && isAppendOrAck(bytes, start + ENVELOPE_BYTES, end))
       return this.#receive(id, bytes, start, end)

@@ -139,7 +139,7 @@ export class RoleTracker {
   }
 
   /**
-   * Call at the end of each event loop iteration. A change of the placement changes dozens of shards several times each, and
+   * Call with each flush of replication. A change of the placement changes dozens of shards several times each, and
    * rebuilding the table for every message would keep a busy node from ever catching up. Until then, a request may go to a node
    * that refuses it, which is harmless.
    */

@@ -5,7 +5,7 @@
  * the primary decides when a key is removed, and it logs that.
  */
 
-import { viewOf, withView } from '../../../../resp/index.ts'
+import { viewOf } from '../../../../resp/index.ts'
 import type { Range, SlotSet } from '../../../raft/slot-set.ts'
 import {
   ABSENT,
@@ -42,7 +42,7 @@ import { effectsEndOf, finishBatch } from './batch-layout.ts'
 import { applyOrder, INITIAL_ORDER, ORDER_KEY, orderWithRank, versionOfOrder } from './database-order.ts'
 import { argumentOf, type EncodedEffect, effectsIn, flushedDatabaseOf, readEffect } from './encoded-effect.ts'
 import { LogSlabPool, LogStorage } from './log-storage.ts'
-import { type PayloadSpan, Slabs, spanOf } from './payload-span.ts'
+import { NO_BYTES, type PayloadSpan, Slabs, spanOf } from './payload-span.ts'
 import { pointOfName, refsIn, summarizeRange } from './point-ranges.ts'
 
 export interface KeyspaceStoreDeps {
@@ -56,7 +56,6 @@ export interface KeyspaceStoreDeps {
 
 /** About five milliseconds of work. */
 const REMOVALS_PER_TICK = 16_384
-const NO_BYTES = withView(Buffer.alloc(0))
 
 export class KeyspaceStore implements Store {
   /** For each slot, the last entry from a primary that changed it (replication/leases/held-leases.ts). */

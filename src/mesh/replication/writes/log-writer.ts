@@ -247,7 +247,7 @@ export class LogWriter implements EffectRoute {
     return isShared ? batch.lastIndex : 0
   }
 
-  /** Asks the peer to acknowledge without its usual delay. A read round makes every voter acknowledge at once. */
+  /** Asks a lease holder to acknowledge without its usual delay. A read round reaches it at once while it is awaited (outbox.ts). */
   remindNow(peerId: string): void {
     this.leaseHolders?.awaits(peerId, this.lastSentIndex)
     this.#deps.shards.sole?.primary?.readIndex()
