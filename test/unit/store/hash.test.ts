@@ -17,6 +17,7 @@ import { hashSecret } from '../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
 import { Span } from '../../../src/store/span.ts'
 import { Prng } from '../../support/prng.ts'
+import { settledBytesOf } from '../../support/used-bytes.ts'
 
 const KEY = Buffer.from('key')
 const span = new Span()
@@ -153,10 +154,10 @@ test('an encoded hash is decoded to an equal one, including the name of its enco
     assert.deepEqual(readAll(other, ref), hash.model)
     assert.equal(hashValueType.encoding(other, ref), hash.encoding())
     other.remove(ref)
-    assert.equal(other.usedBytes(), usedBefore)
+    assert.equal(settledBytesOf(other), usedBefore)
     for (let length = 0; length < Math.min(out.length, 200); length++) {
       assert.equal(hashValueType.read(other, 0, KEY, 0, 3, new ByteReader(out.copy(), 0, length)), 0)
     }
-    assert.equal(other.usedBytes(), usedBefore)
+    assert.equal(settledBytesOf(other), usedBefore)
   }
 })

@@ -17,6 +17,7 @@ import { hashSecret } from '../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../src/store/keyspace.ts'
 import { setAdd, setFill, setHas, setReserve, setSome, setValueType } from '../../../src/store/sets/set.ts'
 import { Prng } from '../../support/prng.ts'
+import { settledBytesOf } from '../../support/used-bytes.ts'
 
 const KEY = Buffer.from('key')
 
@@ -124,7 +125,7 @@ for (const [name, rounds, draw] of kinds) {
       assert.equal(set.has(other), set.model.has(other))
     }
     set.clear()
-    assert.equal(set.space.usedBytes(), set.usedBefore)
+    assert.equal(settledBytesOf(set.space), set.usedBefore)
   })
 }
 
@@ -225,7 +226,7 @@ test('an encoded set is decoded to an equal one, including the name of its encod
     for (let length = 0; length < Math.min(out.length, 200); length++) {
       assert.equal(setValueType.read(other, 0, KEY, 0, 3, new ByteReader(out.copy(), 0, length)), 0)
     }
-    assert.equal(other.usedBytes(), usedBefore)
+    assert.equal(settledBytesOf(other), usedBefore)
   }
 })
 
@@ -248,6 +249,6 @@ test('a collected result gets the smallest encoding that its members allow', () 
     assert.equal(setValueType.encoding(space, ref), encoding)
     assert.deepEqual(members(space, ref).sort(), [...shape].sort())
     space.remove(ref)
-    assert.equal(space.usedBytes(), usedBefore)
+    assert.equal(settledBytesOf(space), usedBefore)
   }
 })

@@ -12,6 +12,7 @@ import { LargeSortedSet } from '../../../src/store/sorted-sets/large-sorted-set.
 import * as sortedSet from '../../../src/store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../../src/store/sorted-sets/sorted-set-walk.ts'
 import { Prng } from '../../support/prng.ts'
+import { settledBytesOf } from '../../support/used-bytes.ts'
 
 const KEY = Buffer.from('key')
 
@@ -109,7 +110,7 @@ test('random use agrees with a model in both representations', () => {
       if (i % 250 === 249 && harness.model.size > 0) harness.check()
     }
     if (harness.model.size > 0) harness.removeRange(0, harness.model.size)
-    assert.equal(harness.space.usedBytes(), harness.usedBefore)
+    assert.equal(settledBytesOf(harness.space), harness.usedBefore)
   }
 })
 
@@ -156,7 +157,7 @@ test('an encoded sorted set is decoded to an equal one, large or small, and inva
       const broken = new ByteReader(out.copy(), 0, length)
       target.peek(0, KEY, 0, 3)
       assert.equal(sortedSet.sortedSetValueType.read(target, 0, KEY, 0, 3, broken), 0)
-      assert.equal(target.usedBytes(), before)
+      assert.equal(settledBytesOf(target), before)
     }
     const ref = sortedSet.sortedSetValueType.read(
       target,
@@ -170,7 +171,7 @@ test('an encoded sorted set is decoded to an equal one, large or small, and inva
     assert.deepEqual(contentOf(target, ref), harness.sorted())
     assert.equal(target.entries.isLarge(ref), count > 128)
     target.remove(ref)
-    assert.equal(target.usedBytes(), before)
+    assert.equal(settledBytesOf(target), before)
   }
 })
 
@@ -193,7 +194,7 @@ test('a stored result replaces a value of any type, and is packed if it fits', (
     assert.equal(space.entries.isLarge(ref), count > 128)
     assert.equal(contentOf(space, ref).length, count)
     space.remove(space.peek(0, KEY, 0, 3))
-    assert.equal(space.usedBytes(), before)
+    assert.equal(settledBytesOf(space), before)
   }
 })
 

@@ -19,6 +19,7 @@ import { readEntry, valueTypeOf, writeEntry } from '../../../../src/store/entry-
 import { hashSecret } from '../../../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../../../src/store/keyspace.ts'
 import { Prng } from '../../../support/prng.ts'
+import { settledBytesOf } from '../../../support/used-bytes.ts'
 
 const rows = new Map<string, Command>([...hashCommands, ...setCommands].map((row) => [row.name, row]))
 
@@ -118,8 +119,8 @@ export class CollectionHarness {
   }
 
   assertNothingHeld(): void {
-    assert.equal(this.space.usedBytes(), this.#usedBefore)
-    assert.equal(this.#replica.space.usedBytes(), this.#usedBefore)
+    assert.equal(settledBytesOf(this.space), this.#usedBefore)
+    assert.equal(settledBytesOf(this.#replica.space), this.#usedBefore)
   }
 
   #replicate(): void {

@@ -3,6 +3,7 @@ import test from 'node:test'
 import { EFFECT_HEADER_BYTES } from '../../../../src/store/effects/effect-header.ts'
 import { Prng, seedOfRun } from '../../../support/prng.ts'
 import type { Argument } from '../../../support/reply.ts'
+import { settledBytesOf } from '../../../support/used-bytes.ts'
 import { GENERATORS } from '../../../system/fuzz/generators.ts'
 import { GRAMMAR, REDIS_8_GRAMMAR, VALKEY_GRAMMAR } from '../../../system/fuzz/grammar.ts'
 import { compile, type Template } from '../../../system/fuzz/template.ts'
@@ -370,7 +371,7 @@ test('the copy of a large hash outlives its source, and frees all of its memory'
   pair.run('DEL', 'hash')
   assert.deepEqual(describe('copy'), expected)
   pair.run('DEL', 'copy')
-  assert.equal(pair.a.space.usedBytes(), emptyBytes)
+  assert.equal(settledBytesOf(pair.a.space), emptyBytes)
 })
 
 test('an owner without the source key, or with another version of it, requests the full value and changes nothing', () => {

@@ -24,6 +24,7 @@ import { Keyspace } from '../../../../src/store/keyspace.ts'
 import { countMembers } from '../../../../src/store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../../../src/store/sorted-sets/sorted-set-walk.ts'
 import { Prng } from '../../../support/prng.ts'
+import { settledBytesOf } from '../../../support/used-bytes.ts'
 
 const rows = new Map<string, Command>(
   [...sortedSetCommands, ...setCommands, ...stringCommands, ...hashCommands].map((row) => [row.name, row]),
@@ -160,8 +161,8 @@ export class SortedSetHarness {
   }
 
   assertNothingHeld(): void {
-    assert.equal(this.space.usedBytes(), this.#usedBefore)
-    assert.equal(this.#replica.space.usedBytes(), this.#usedBefore)
+    assert.equal(settledBytesOf(this.space), this.#usedBefore)
+    assert.equal(settledBytesOf(this.#replica.space), this.#usedBefore)
   }
 
   #replicate(): void {
