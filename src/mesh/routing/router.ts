@@ -241,11 +241,12 @@ export class Router implements RequestRouter {
     return !isRefused && !this.#deps.parking.has(session)
   }
 
-  leavesCapacityToPrimary(spec: CommandSpec, args: Args): boolean {
-    const { eviction, roles } = this.#deps
+  leavesCapacityToPrimary(session: Session, spec: CommandSpec, args: Args): boolean {
+    const { eviction, forwards, roles } = this.#deps
+    const isKnownFull = eviction.lacksSpace && !forwards.mayHavePending(clientNumberOf(session))
     this.#keys.read(spec, args)
     return this.#keys.slots.some(
-      (slot) => roles.roles[slot] !== SERVING && !(eviction.lacksSpace && roles.owns(slot)),
+      (slot) => roles.roles[slot] !== SERVING && !(isKnownFull && roles.owns(slot)),
     )
   }
 

@@ -412,12 +412,12 @@ export class Dispatch {
     if (scripting.remote !== null && reportsBusyPrimary(session, spec))
       return this.#holdOrRejectAsBusy(scripting.remote, session, spec, args)
     scripting.isMemoryFull = !this.ensureCapacity()
-    if ((flags & DENYOOM) !== 0 && this.#lacksCapacity(scripting.isMemoryFull, spec, args))
+    if ((flags & DENYOOM) !== 0 && this.#lacksCapacity(scripting.isMemoryFull, session, spec, args))
       return this.#rejectOutOfSpace(session, spec)
     if (
       session.transaction !== null &&
       spec.name === 'exec' &&
-      this.#lacksCapacityAtExec(session.transaction)
+      this.#lacksCapacityAtExec(session, session.transaction)
     )
       return this.#rejectOutOfSpace(session, spec)
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
@@ -454,13 +454,13 @@ export class Dispatch {
   }
 
   /** True if memory filled up after the transaction queued a DENYOOM command. */
-  #lacksCapacityAtExec(transaction: Transaction): boolean {
+  #lacksCapacityAtExec(session: Session, transaction: Transaction): boolean {
     if ((transaction.flags & DENYOOM) === 0) return false
     const isFull = this.#node.scripting.isMemoryFull
     if (!isFull && this.#node.router?.isFullAt(Math.max(0, transaction.slot)) !== true) return false
     return hasQueued(
       transaction,
-      (spec, args) => (spec.flags & DENYOOM) !== 0 && this.#lacksCapacity(isFull, spec, args),
+      (spec, args) => (spec.flags & DENYOOM) !== 0 && this.#lacksCapacity(isFull, session, spec, args),
     )
   }
 
@@ -514,10 +514,12 @@ export class Dispatch {
    * A write needs memory on every owner. A full owner rejects it immediately, even inside MULTI, as Redis does. The
    * primary also checks the other owners.
    */
-  #lacksCapacity(isFull: boolean, spec: CommandSpec, args: Args): boolean {
+  #lacksCapacity(isFull: boolean, session: Session, spec: CommandSpec, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull
-    return isFull ? !router.leavesCapacityToPrimary(spec, args) : router.writesToFullOwner(spec, args)
+    return isFull
+      ? !router.leavesCapacityToPrimary(session, spec, args)
+      : router.writesToFullOwner(spec, args)
   }
 
   /**

@@ -59,8 +59,9 @@ export interface RequestRouter {
   /**
    * Whether this node must not refuse the request for its own lack of space. That holds if it does not serve one of the keys, unless
    * it stores that key and has announced that it is full. A copy that is catching up, for example, may exceed `maxmemory`.
+   * It also holds while earlier requests of the client are in flight, because they may free memory.
    */
-  leavesCapacityToPrimary(spec: RoutedCommand, args: Args): boolean
+  leavesCapacityToPrimary(session: Session, spec: RoutedCommand, args: Args): boolean
   /** Whether this request would write a local key that has another owner that is out of memory. */
   writesToFullOwner(spec: RoutedCommand, args: Args): boolean
   /** Is this node the primary of the slot while another owner has no memory left? */

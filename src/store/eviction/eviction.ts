@@ -116,9 +116,13 @@ export class Eviction {
     return this.#isOver(1)
   }
 
-  /** True when usage is so far above maxmemory that the node refuses more replicated keys, which it cannot evict itself. */
+  /**
+   * True when usage is so far above maxmemory that the node refuses more replicated keys, which it cannot evict itself. Deleted
+   * collections are freed first, as far as necessary.
+   */
   isOverCeiling(): boolean {
-    return this.#isOver(CEILING_RATIO)
+    while (this.#isOver(CEILING_RATIO)) if (!this.#space.entries.large.lazyFree.step()) return true
+    return false
   }
 
   /**

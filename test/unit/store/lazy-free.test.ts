@@ -107,3 +107,13 @@ test('when memory is full, removed collections are freed before anything is evic
   while (eviction.isOverLimit()) assert.equal(eviction.reclaimMemory(), true)
   assert.notEqual(space.peek(0, Buffer.from('kept'), 0, 4), 0)
 })
+
+test('removed collections do not keep a node above the ceiling for replicated keys', () => {
+  const space = makeSpace()
+  const eviction = new Eviction(space, new EffectLog(space), () => 7)
+  eviction.settings.maxmemoryBytes = space.usedBytes()
+  const ref = add(space, 'removed', false)
+  assert.equal(eviction.isOverCeiling(), true)
+  space.remove(ref)
+  assert.equal(eviction.isOverCeiling(), false)
+})

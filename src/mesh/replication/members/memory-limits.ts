@@ -87,6 +87,13 @@ export class MemoryLimits implements MemberMemory {
     return usedBytes > this.#limitFor(nodeId) && eviction.canEvict
   }
 
+  /** Whether the node stores the same keys as this one, and has at least as much memory for them. */
+  fillsNoSooner(nodeId: NodeId): boolean {
+    const { eviction, shards } = this.#deps
+    const ownBytes = eviction.settings.maxmemoryBytes || UNLIMITED
+    return shards.sole !== undefined && (this.#announced.get(nodeId) ?? 0) >= ownBytes
+  }
+
   onTick(nowMs: number): void {
     const { eviction, shards, space } = this.#deps
     this.#topic.announce()

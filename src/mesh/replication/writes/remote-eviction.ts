@@ -31,6 +31,8 @@ export interface MeshEvictionDeps {
   readonly roles: SlotRoles
   /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
   isPeerAlive(peerId: string): boolean
+  /** See `MemoryLimits.fillsNoSooner`. */
+  fillsNoSooner(peerId: string): boolean
   wake(): void
   /** Queues the open writes for the replicas. */
   sendWrites(): void
@@ -107,7 +109,10 @@ export class MeshEviction implements RemoteEvictor {
     return this.#isFull || this.#isDiskFull
   }
 
-  /** True if another owner of this slot is out of memory, or if every quorum includes a full disk. */
+  /**
+   * True if another owner of this slot is out of memory, or if every quorum includes a full disk. A report lags behind deletions, so
+   * it is ignored if this node's own limit protects that owner as well.
+   */
   isFullAt(slot: number): boolean {
     if (this.fullCount === 0) return false
     const peerIds = this.#deps.roles.peersOf(slot)
@@ -115,7 +120,7 @@ export class MeshEviction implements RemoteEvictor {
     let writableCount = 1
     for (const id of peerIds) {
       const isDiskFull = this.#full.get(id)
-      if (isDiskFull === false) return true
+      if (isDiskFull === false && !this.#deps.fillsNoSooner(id)) return true
       if (isDiskFull) hasFullDisk = true
       else if (this.#deps.isPeerAlive(id)) writableCount++
     }
