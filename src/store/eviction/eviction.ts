@@ -135,7 +135,7 @@ export class Eviction {
     const usedBefore = this.#space.usedBytes()
     let freed = 0
     for (let done = 0; freed < bytes && done < EVICTIONS_PER_REQUEST_MAX; done++) {
-      if (!this.#space.entries.large.lazyFree.step() && !this.#evictOne()) break
+      if (!this.#freeLocally()) break
       freed = usedBefore - this.#space.usedBytes()
     }
     this.#restrictToSlots(null)
@@ -195,7 +195,7 @@ export class Eviction {
     if (!this.mayEvict) return this.#freeDeleted()
     this.#stopOvershoot()
     if (this.remote !== null && this.#space.usedBytes() > this.#targetBytes() * TOLERATED_RATIO)
-      for (let done = 0; done < URGENT_EVICTIONS && this.#evictOne(); done++);
+      for (let done = 0; done < URGENT_EVICTIONS && this.#freeLocally(); done++);
     for (let done = 0; done < evictionsMax; done++) {
       const excessBytes = this.#excessBytes()
       if (excessBytes <= 0) break
@@ -214,7 +214,7 @@ export class Eviction {
   #stopOvershoot(): void {
     const space = this.#space
     const bytesMax = Math.max(withOvershoot(this.#targetBytes()), this.#toleratedBytes)
-    while (space.usedBytes() > bytesMax && (space.entries.large.lazyFree.step() || this.#evictOne()));
+    while (space.usedBytes() > bytesMax && this.#freeLocally());
     this.#toleratedBytes = space.usedBytes()
   }
 
@@ -273,6 +273,11 @@ export class Eviction {
   #isEvictableSlot(slot: number): boolean {
     const served = this.#servedSlots()
     return (served === null || served[slot] === 1) && (this.#slotMask === null || this.#slotMask[slot] === 1)
+  }
+
+  /** Frees a part of a deleted collection, or else evicts a key of this node. Returns false if it can do neither. */
+  #freeLocally(): boolean {
+    return this.#space.entries.large.lazyFree.step() || this.#evictOne()
   }
 
   #evictOne(): boolean {

@@ -117,3 +117,15 @@ test('removed collections do not keep a node above the ceiling for replicated ke
   space.remove(ref)
   assert.equal(eviction.isOverCeiling(), false)
 })
+
+test('a node of a mesh that is far above its limit also frees removed collections before it evicts', () => {
+  const space = makeSpace()
+  const eviction = new Eviction(space, new EffectLog(space), () => 7)
+  eviction.remote = { pendingBytes: 0, request: () => false }
+  eviction.settings.policy = 'allkeys-lru'
+  add(space, 'kept', false, 2000)
+  eviction.settings.maxmemoryBytes = space.usedBytes()
+  space.remove(add(space, 'removed', false))
+  while (eviction.isOverLimit()) assert.equal(eviction.reclaimMemory(), true)
+  assert.equal(space.stats.evicted, 0)
+})
