@@ -205,6 +205,7 @@ test('packed collections and the entries of large ones are moved intact', () => 
     if (i % 3 === 0) assert.equal(fixture.field(key, 'f3'), `${i}`)
   }
   for (const key of [...kept, ...large]) fixture.remove(key)
+  while (space.entries.large.lazyFree.step());
   assert.equal(space.arena.usedBytes, 0)
   assert.equal(space.arena.pagesInUse, 0)
 })
