@@ -183,7 +183,7 @@ test('connection state survives failovers', async (t) => {
 })
 
 test('a failover changes no placement, is logged everywhere, and lasts until the target restarts', () => {
-  const { mesh, primary, replica, other } = createClientFixture()
+  const { mesh, replica, other } = createClientFixture()
   const { placement } = mesh.nodes[other]!.mesh
   assert.equal(failOver(mesh, other, replica), 'OK')
   assert.equal(mesh.nodes[other]!.mesh.placement, placement)
@@ -191,10 +191,13 @@ test('a failover changes no placement, is logged everywhere, and lasts until the
     assert.ok(
       node.mesh.eventLog.events.some(({ text }) => text.startsWith(`n${replica} is now the preferred`)),
     )
+  assert.ok(mesh.up.every((node) => node.mesh.members.preferredId))
   mesh.crash(replica, false)
   mesh.start(replica)
   runUntilStable(mesh)
-  assert.equal(primaryOf(mesh), primary)
+  // Either survivor may win the election, depending on which notices the failure first.
+  assert.notEqual(primaryOf(mesh), replica)
+  assert.ok(mesh.up.every((node) => !node.mesh.members.preferredId))
 })
 
 test('of simultaneous failovers, one wins and the others are refused', () => {
