@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { GroupCommit } from '../../../../src/runtime/scheduling/group-commit.ts'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 
 const WITH_STANDBY = { size: 4 }
@@ -159,7 +160,10 @@ test('a plain message waits behind an uncommitted one only until the primary has
   assert.equal(inbox(), 'b')
 })
 
-test('a plain message that joins an entry is not acknowledged if that entry is rolled back', () => {
+test('a plain message that joins an entry is not acknowledged if that entry is rolled back', (t) => {
+  // As on a busy node, no flush follows its input directly.
+  t.mock.method(GroupCommit.prototype, 'onInputStart', () => {})
+  t.mock.method(GroupCommit.prototype, 'onInputEnd', () => {})
   const scene = new Scene()
   const { primary } = scene
   const inbox = subscribe(scene, primary)

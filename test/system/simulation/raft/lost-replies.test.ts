@@ -9,6 +9,7 @@ import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { newMark } from '../../../../src/mesh/routing/forwarding/forward-frame.ts'
 import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
+import { ignoreMessages } from '../../../simulation/harness/data-helpers.ts'
 import type { DataNode } from '../../../simulation/harness/data-node.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 
@@ -84,7 +85,10 @@ testIdleAndLoaded(
       }
     }
     client.send('SET poison 1')
-    assert.match(client.take(), /^-TRYAGAIN/)
+    scene.runUntil('the client has an outcome', () => client.replies.length > 0 || client.state.isClosed)
+    // Under load, the third primary may have had entries that the second lacked. Its sync has then left it no log to search.
+    const wasSynced = scene.isLoaded && scene.shardAt(scene.primary).state.log.baseIndex > 0
+    assert.match(client.replies[0] ?? 'closed', wasSynced ? /^(-TRYAGAIN|-TIMEOUT|closed)/ : /^-TRYAGAIN/)
     scene.assertNothingLost(standby)
     assert.equal(victimCount, 2)
   },
@@ -204,11 +208,9 @@ test('a blocked client notices nothing although the log turns over several times
 })
 
 test('clients notice nothing although the log of the successor begins with a sync that has just ended', () => {
-  const directivesOf = (number: number) => ({ 'replica-priority': number === 2 ? '0' : '100' })
-  const scene = new Scene({ ...WITH_STANDBY, directivesOf, isLoaded: true })
-  const [, replica, other, standby] = scene.roles
-  const successor = replica === 2 ? other : replica
-  const [blocked, client] = [scene.connect(2), scene.connect(standby!)]
+  const scene = new Scene({ ...WITH_STANDBY, isLoaded: true })
+  const [, successor, , standby] = scene.roles
+  const [blocked, client] = [scene.connect(standby!), scene.connect(standby!)]
   blocked.send('BLPOP queue 0')
   const { host } = scene.nodeAt(successor).mesh.replication
   host.renew()
@@ -219,6 +221,8 @@ test('clients notice nothing although the log of the successor begins with a syn
   scene.runFor(150)
   for (const writer of scene.writers) writer.isStopped = true
   scene.runFor(20)
+  // Otherwise the other survivor could win the election.
+  ignoreMessages(scene.nodeAt(successor), ({ type }) => type === 'vote-request')
   loseWithPrimary(scene, () => client.send('RPUSH queue job'))
   assert.deepEqual([client.take(), blocked.take()], [':1', '["queue", "job"]'])
   assert.equal(scene.primary, successor)
