@@ -122,6 +122,7 @@ export class InProcessClient {
     const session = clients.get(connection.id)!
     session.isAuthenticated = true
     session.user = TRUSTED
+    session.database = TRUSTED.homeDatabase
     session.isHttp = true
     return {
       session,

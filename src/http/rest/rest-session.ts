@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { type Endpoints, type MemoryAccount, replyEnd } from '../../../resp/index.ts'
-import { commandDeniedText } from '../../redis/commands/acl/permissions.ts'
+import { commandDeniedText, NO_DATABASE_PERMISSION } from '../../redis/commands/acl/permissions.ts'
 import { isSelectable } from '../../redis/commands/connection/connection.ts'
 import { SHORT_REPLY_BYTES_MAX } from '../../redis/commands/reply-limit.ts'
 import { useConfiguredLevels } from '../../redis/session/consistency.ts'
@@ -94,8 +94,11 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const request = requestOf(head, requester, this.#hasReplyCache() ? 'one' : 'quorum')
     if (typeof request === 'string') return rejection(request, head)
     const { config, users } = this.#context.node.state
-    if (request.database !== 0) {
-      if (!isSelectable(request.database, config)) return rejection('ERR DB index is out of range', head)
+    if (request.database !== 0 && !isSelectable(request.database, config))
+      return rejection('ERR DB index is out of range', head)
+    if (request.database !== requester.user.homeDatabase) {
+      if (!requester.user.mayUseDatabase(request.database))
+        return rejection(`NOPERM ${NO_DATABASE_PERMISSION}`, head)
       if (!users.may(requester.user, 'select'))
         return rejection(`NOPERM ${commandDeniedText(requester.user, 'select')}`, head)
     }
@@ -207,7 +210,7 @@ function requestOf(head: HttpHead, requester: Requester, defaultLevel: Level): R
   if ((headers.get(ARGUMENT_ENCODING) ?? 'base64').toLowerCase() !== 'base64')
     return 'ERR Argument-Encoding must be base64'
   if (!/^\d{1,9}$/.test(headers.get('database') ?? '0')) return 'ERR Database must be a number, as in SELECT'
-  const database = Number(headers.get('database') ?? 0)
+  const database = Number(headers.get('database') ?? requester.user.homeDatabase)
   if (format === 'json')
     return { head, requester, endpoint, format: isBase64 ? 'base64' : 'json', level, database }
   if (format !== 'resp2') return 'ERR Upstash-Response-Format must be json or resp2'

@@ -13,6 +13,7 @@ import {
   BLOCKING,
   type Command,
   type CrossNodeStrategy,
+  type DatabaseUse,
   FAST,
   type Gather,
   type Group,
@@ -32,6 +33,13 @@ import {
   WRITE,
 } from './command.ts'
 import { hasFixedPositions, type KeyRange, type KeySpec, keyRangeOf } from './key-specs.ts'
+
+/** What the database rules of ACLs need to know about a command. */
+interface DatabaseChecks {
+  readonly databaseUse: DatabaseUse
+  readonly findDatabases: Command['findDatabases']
+  readonly isOpenToConfinedUsers: boolean
+}
 
 export class CommandSpec {
   readonly name: string
@@ -69,6 +77,7 @@ export class CommandSpec {
   readonly replicaRead: ReplicaRead | undefined
   readonly restAccess: RestAccess | undefined
   readonly channels: Command['channels']
+  readonly databaseChecks: DatabaseChecks
   readonly isSecret: Command['isSecret']
   readonly changesSubscriptions: boolean
   readonly isNeverQueued: boolean
@@ -131,6 +140,7 @@ export class CommandSpec {
     this.replicaRead = command.replicaRead
     this.restAccess = command.restAccess
     this.channels = command.channels
+    this.databaseChecks = databaseChecksOf(command)
     this.isSecret = command.isSecret
     this.changesSubscriptions = command.changesSubscriptions === true
     this.isNeverQueued = command.isNeverQueued === true
@@ -248,6 +258,25 @@ export class CommandSpec {
     if (tips.includes('nondeterministic_output') && !replyCache.startsWith('ttl'))
       fail('replyCache is only for deterministic replies')
   }
+}
+
+function databaseChecksOf(command: Command): DatabaseChecks {
+  return {
+    databaseUse: command.databaseUse ?? defaultDatabaseUse(command),
+    findDatabases: command.findDatabases,
+    isOpenToConfinedUsers: command.isOpenToConfinedUsers ?? !isAdministrative(command),
+  }
+}
+
+function defaultDatabaseUse({ changesCatalog, flags, keySpecs = [], run }: Command): DatabaseUse {
+  // Channels and function libraries belong to no database.
+  if ((flags & PUBSUB) !== 0 || changesCatalog) return 'none'
+  return run !== undefined || keySpecs.length > 0 || (flags & (READONLY | WRITE)) !== 0 ? 'selected' : 'none'
+}
+
+/** This includes changes of functions, because a function runs with the permissions of whoever calls it. */
+function isAdministrative({ categories = [], changesCatalog, flags }: Command): boolean {
+  return (flags & ADMIN) !== 0 || categories.includes('admin') || changesCatalog === true
 }
 
 /** A container called without a sub-command. Dispatch replies to arity errors before this handler can run. */

@@ -136,6 +136,9 @@ export type ReplicaRead = 'touches' | 'peeks'
  */
 export type RestAccess = 'read' | 'write' | 'admin' | 'stream' | 'unavailable'
 
+/** The databases that ACL rules must allow, apart from those that the arguments name. */
+export type DatabaseUse = 'none' | 'selected' | 'all'
+
 /** Advice for clients and proxies, as in Redis. The node only reports it. */
 export type Tip =
   | 'nondeterministic_output'
@@ -195,6 +198,15 @@ export interface Command extends SecretArguments {
   readonly restAccess?: RestAccess
   /** The arguments that ACL rules check as channels: the first, all, or all as patterns. */
   readonly channels?: 'first' | 'all' | 'patterns'
+  /** By default, `selected` for commands that read, write or name keys, and `none` for the others. */
+  readonly databaseUse?: DatabaseUse
+  /** Returns the indices of the arguments that ACL rules check as database numbers. */
+  readonly findDatabases?: (args: Args) => readonly number[]
+  /**
+   * False if the command could reveal or change the keys of a database that the user may not use, even indirectly. By
+   * default, true unless the command is in the `admin` category or changes a catalog.
+   */
+  readonly isOpenToConfinedUsers?: boolean
   /** Starts or ends a subscription. Implies `isAllowedWhileSubscribed`. */
   readonly changesSubscriptions?: true
   /** A subscribed RESP2 client may run it. RESP2 does not mark messages, so its reply must not look like one. */

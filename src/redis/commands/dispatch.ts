@@ -18,7 +18,7 @@ import type { Session, SessionTracer } from '../session/session.ts'
 import { SharedReplies } from '../session/shared-replies.ts'
 import type { Transaction } from '../session/transaction.ts'
 import { checkLoginState, clearAuthResult } from './acl/login.ts'
-import { aclErrorOf } from './acl/permissions.ts'
+import { authorizeRequest } from './acl/permissions.ts'
 import { arityError } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, LOADING, MAY_REPLICATE, NO_AUTH, NO_MULTI, READONLY, WRITE } from './command.ts'
 import type { CommandSpec } from './command-spec.ts'
@@ -476,7 +476,7 @@ export class Dispatch {
     if (!session.isAuthenticated && (spec.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
     // A forwarded transaction was already checked when its coordinator queued it. EXEC rechecks its commands.
     if (!session.isForwarded || session.transaction === null || spec.name === 'exec')
-      refusal ??= aclErrorOf(this.#executor.call, session, spec, args, 'request')
+      refusal ??= authorizeRequest(this.#executor.call, session, spec, args)
     if (refusal !== undefined) this.#reject(session, spec, refusal)
     return refusal === undefined
   }

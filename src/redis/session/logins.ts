@@ -50,13 +50,21 @@ export function isFromThisMachine(session: Session): boolean {
 }
 
 /** Gives a new or reset session the user of its certificate, or else the default user. */
-export function beginLogin({ users }: NodeState, session: Session): void {
+export function beginLogin(node: NodeState, session: Session): void {
+  const { users } = node
   const name = session.connection.certificateName
   const named = name && users.isKnown ? users.get(name) : undefined
   const isEarly =
     !users.isKnown && (!!name || !isFromThisMachine(session) || !users.isAdministrator(users.default))
   session.user = named?.isOn ? named : isEarly ? UNDECIDED : users.default
   session.isAuthenticated = named?.isOn === true || isPasswordless(users.default)
+  session.database = databaseAfterLogin(node, session, session.user)
+}
+
+/** The user's home database, unless the client has chosen one. A user none of whose databases exists stays in 0, where it is refused. */
+export function databaseAfterLogin({ config }: NodeState, session: Session, { homeDatabase }: User): number {
+  if (session.hasChosenDatabase) return session.database
+  return homeDatabase < config.number('databases') ? homeDatabase : 0
 }
 
 /** Returns the user if the credentials are valid. `isLocal` reports whether the client is on this machine. */
@@ -103,6 +111,9 @@ export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
       (needsSameLogin && !acceptsOldCredentials(old, user)) ||
       !mayStayConnected(node, session, user)
     session.user = mustDisconnect ? denyAllUser(old.name) : user
+    // The login is complete only now. Later changes move no client, whose keys would seem to vanish between two commands.
+    if (!wasKnown && node.users.isKnown && !session.isHttp)
+      session.database = databaseAfterLogin(node, session, session.user)
     // A user may have deleted itself, alone or in a transaction.
     const { connection, isBlocked, lastCommand } = session
     const mayBeCause = lastCommand.startsWith('acl|') || (lastCommand === 'exec' && isBlocked)

@@ -106,6 +106,8 @@ export class Session {
   libVersion = ''
   /** Logical database (SELECT). */
   database = 0
+  /** The client has selected a database other than 0, so a login does not move it to its user's home database. */
+  hasChosenDatabase = false
   isAuthenticated = false
   user: User = TRUSTED
   lastActiveMs: number
@@ -199,6 +201,12 @@ export class Session {
 
   get protocol(): 2 | 3 {
     return this.writer.protocol
+  }
+
+  /** Changes the database at the client's request. */
+  select(database: number): void {
+    this.database = database
+    this.hasChosenDatabase = database !== 0
   }
 
   get isBlocked(): boolean {

@@ -40,6 +40,8 @@ export class Transaction {
   writeLevel: Level | null = null
   /** In a mesh, the slot of the first queued key, or -1. */
   slot = -1
+  /** The database of the last queued SELECT, or -1. Only kept for users whose permissions are checked. */
+  database = -1
   readonly commands: QueuedCommand[] = []
   bytesMax: number
   readonly #writeFlags: number
@@ -135,7 +137,7 @@ export class Transaction {
     this.refusal = undefined
     this.readLevel = this.writeLevel = null
     this.flags = this.#used = 0
-    this.slot = -1
+    this.slot = this.database = -1
     empty(this.commands)
     empty(this.#offsets)
     this.rewind()

@@ -3,9 +3,9 @@
  * increments the count of the existing entry.
  */
 export interface AclEvent {
-  readonly reason: 'command' | 'key' | 'channel' | 'auth'
+  readonly reason: 'command' | 'key' | 'channel' | 'database' | 'auth'
   readonly context: 'toplevel' | 'multi' | 'lua'
-  /** The command, key or channel. */
+  /** The command, key, channel or database. */
   readonly object: string
   readonly userName: string
   readonly clientInfo: string
@@ -19,7 +19,13 @@ interface AclLogEntry extends AclEvent {
   readonly createdMs: number
 }
 
-const NO_DENIALS: Readonly<Record<AclEvent['reason'], number>> = { auth: 0, command: 0, key: 0, channel: 0 }
+const NO_DENIALS: Readonly<Record<AclEvent['reason'], number>> = {
+  auth: 0,
+  command: 0,
+  key: 0,
+  channel: 0,
+  database: 0,
+}
 const GROUPING_WINDOW_MS = 60_000
 const GROUPING_SCAN_MAX = 10
 /** These strings are controlled by unauthenticated clients. */

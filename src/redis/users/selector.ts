@@ -1,8 +1,9 @@
 /**
- * An ACL selector: a set of commands, keys and channels that may be used together. A user has a root selector, plus one
- * for each parenthesized rule. Rule syntax and errors match Redis 7.
+ * An ACL selector: a set of commands, keys, channels and databases that may be used together. A user has a root selector,
+ * plus one for each parenthesized rule. Rule syntax and errors match Redis 7.
  */
 import { matchesGlob } from '../../config/glob.ts'
+import { ALL_DATABASES_RULE, type DatabaseRule, EVERY_DATABASE, parseDatabaseRule } from './database-rule.ts'
 
 /** The view of the command table that ACL rules need. Commands are identified by number. */
 export interface CommandNames {
@@ -11,6 +12,9 @@ export interface CommandNames {
   named(name: string): readonly number[] | undefined
   /** Returns undefined if the category does not exist. */
   inCategory(category: string): readonly number[] | undefined
+  /** True if the command runs where the keys are stored. */
+  isDataCommand(command: number): boolean
+  isOpenToConfinedUsers(command: number): boolean
 }
 
 export const [READS, WRITES] = [1, 2]
@@ -35,7 +39,12 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map([
 export class Selector {
   hasAllKeys = false
   hasAllChannels = false
-  /** 1 for each command that is allowed. */
+  databaseRule: DatabaseRule = ALL_DATABASES_RULE
+  /** The databases that are allowed in effect, as a bit mask. `limitTo` sets this and `isConfined`. */
+  databases = EVERY_DATABASE
+  /** If true, commands that could reach other databases are refused, even if a rule allows them. */
+  isConfined = false
+  /** 1 for each command that the rules allow. */
   readonly commands: Uint8Array
   /** For rules such as `+select|0`: the first arguments with which a command is allowed, in lower case. */
   readonly firstArguments = new Map<number, Set<string>>()
@@ -65,12 +74,35 @@ export class Selector {
     return this.hasAllChannels ? '&*' : [...this.#channels.keys()].map((text) => `&${text}`).join(' ')
   }
 
+  get hasDatabaseRule(): boolean {
+    return this.databaseRule !== ALL_DATABASES_RULE
+  }
+
+  get allowsDataCommands(): boolean {
+    return this.commands.some(
+      (isAllowed, command) =>
+        (isAllowed === 1 || this.firstArguments.has(command)) && this.#names.isDataCommand(command),
+    )
+  }
+
   /** The rules that reproduce this selector. */
-  get text(): string {
+  text(showsDatabases: boolean): string {
     const reset = this.hasAllChannels ? '' : 'resetchannels'
-    return [this.keysText, reset, this.channelsText, this.commandsText]
+    const databases = showsDatabases ? this.databaseRule.text : ''
+    return [this.keysText, reset, this.channelsText, databases, this.commandsText]
       .filter((part) => part !== '')
       .join(' ')
+  }
+
+  /** Call after the last rule, with the properties of the whole user. */
+  limitTo(userDatabases: number, hasAllAdminCommands: boolean): void {
+    this.databases = this.databaseRule.databases & userDatabases
+    this.isConfined = this.databases !== EVERY_DATABASE && !hasAllAdminCommands
+  }
+
+  /** True if confinement refuses the command, whatever the rules say. */
+  withholds(command: number): boolean {
+    return this.isConfined && !this.#names.isOpenToConfinedUsers(command)
   }
 
   /** `access` is a bitmask of READS and WRITES. A single pattern must grant all of it. */
@@ -112,7 +144,14 @@ export class Selector {
       if (this.hasAllChannels) return patternAfterWildcardError('allchannels', 'resetchannels', 'channels')
       this.#channels.set(rule.slice(1), Buffer.from(rule.slice(1), 'latin1'))
     } else if (rule[0] === '+' || rule[0] === '-') return this.#changeCommands(rule.toLowerCase())
-    else return SYNTAX
+    else return this.#setDatabases(lower)
+    return undefined
+  }
+
+  #setDatabases(rule: string): string | undefined {
+    const parsed = parseDatabaseRule(rule) ?? SYNTAX
+    if (typeof parsed === 'string') return parsed
+    this.databaseRule = parsed
     return undefined
   }
 

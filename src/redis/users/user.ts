@@ -3,11 +3,25 @@
  * text form is used for storage, replication and ACL LIST.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
+import { EVERY_DATABASE, includesDatabase, lowestDatabase } from './database-rule.ts'
 import { type CommandNames, READS, Selector, SYNTAX } from './selector.ts'
 
 export const DEFAULT_USER = 'default'
 
-export interface User {
+/** Which databases a user may use at all. Each request is also checked against the databases of a single selector. */
+interface DatabaseAccess {
+  /** A bit mask of logical databases. */
+  readonly databases: number
+  /** Where the user's clients start: the lowest of `databases`, or 0 if there is none. */
+  readonly homeDatabase: number
+  /** Such a user could change its own rules, so there is no point in confining it. */
+  readonly hasAllAdminCommands: boolean
+  /** The user must neither see nor change the keys of the other databases, or their names, by any means. */
+  readonly isConfined: boolean
+  mayUseDatabase(database: number): boolean
+}
+
+export interface User extends DatabaseAccess {
   readonly name: string
   readonly isOn: boolean
   readonly needsNoPassword: boolean
@@ -27,7 +41,18 @@ type Draft = { -readonly [Field in keyof User]: User[Field] } & { selectors: Sel
 
 function blank(name: string, isUnrestricted: boolean): Draft {
   const login = { isOn: false, needsNoPassword: false, passwords: [], payloadFlag: '' }
-  return { name, ...login, selectors: [], bound: null, isUnrestricted }
+  const access = databaseAccessOf(isUnrestricted ? EVERY_DATABASE : 0, isUnrestricted)
+  return { name, ...login, ...access, selectors: [], bound: null, isUnrestricted }
+}
+
+function databaseAccessOf(databases: number, hasAllAdminCommands: boolean): DatabaseAccess {
+  return {
+    databases,
+    homeDatabase: lowestDatabase(databases),
+    hasAllAdminCommands,
+    isConfined: databases !== EVERY_DATABASE && !hasAllAdminCommands,
+    mayUseDatabase: (database) => includesDatabase(databases, database),
+  }
 }
 
 /** For requests that are already authorized: those from peers, HTTP tokens and the node itself. */
@@ -44,7 +69,10 @@ export function denyAllUser(name: string): User {
 
 /** Returns `user` with its permissions intersected with those of `bound`. */
 export function restrictUser(user: User, bound: User): User {
-  return bound.isUnrestricted ? user : { ...user, bound, isUnrestricted: false }
+  if (bound.isUnrestricted) return user
+  const hasAllAdminCommands = user.hasAllAdminCommands && bound.hasAllAdminCommands
+  const access = databaseAccessOf(user.databases & bound.databases, hasAllAdminCommands)
+  return { ...user, ...access, bound, isUnrestricted: false }
 }
 
 const BAD_HASH =
@@ -72,9 +100,31 @@ export function userOf(name: string, tokens: readonly string[], context: RuleCon
     const error = apply(user, rule, context)
     if (error !== undefined) return `Error in ACL SETUSER modifier '${rule}': ${error}`
   }
-  const [{ commands, hasAllChannels, hasAllKeys }] = user.selectors as [Selector]
-  user.isUnrestricted = hasAllKeys && hasAllChannels && !commands.includes(0)
+  const { selectors } = user
+  const hasAllAdminCommands = context.commands
+    .inCategory('admin')!
+    .every((command) => selectors.some(({ commands }) => commands[command] === 1))
+  Object.assign(user, databaseAccessOf(databasesOf(selectors), hasAllAdminCommands))
+  for (const selector of selectors) selector.limitTo(user.databases, hasAllAdminCommands)
+  const [{ commands, databases, hasAllChannels, hasAllKeys }] = selectors as [Selector]
+  user.isUnrestricted = hasAllKeys && hasAllChannels && databases === EVERY_DATABASE && !commands.includes(0)
   return user
+}
+
+/**
+ * A selector without a database rule allows all databases. That counts only if it allows a data command. Otherwise
+ * `(+ping)`, or the empty root selector of `(db=3 ~* +@read)`, would end the user's confinement.
+ */
+function databasesOf(selectors: readonly Selector[]): number {
+  if (!hasDatabaseRule({ selectors })) return EVERY_DATABASE
+  return selectors
+    .filter((selector) => selector.hasDatabaseRule || selector.allowsDataCommands)
+    .reduce((databases, { databaseRule }) => databases | databaseRule.databases, 0)
+}
+
+/** Users without such a rule are shown as in Redis, whose clients do not expect Valkey's additions. */
+export function hasDatabaseRule({ selectors }: Pick<User, 'selectors'>): boolean {
+  return selectors.some((selector) => selector.hasDatabaseRule)
 }
 
 function newSelector({ commands, startsWithAllChannels }: RuleContext): Selector {
@@ -143,9 +193,11 @@ export function flagsOf({ isOn, needsNoPassword, payloadFlag }: User): string[] 
   return [isOn ? 'on' : 'off', needsNoPassword ? 'nopass' : '', payloadFlag].filter((flag) => flag !== '')
 }
 
-/** The rules for commands, keys and channels. */
-export function permissionsOf({ selectors }: User): string {
-  return selectors.map(({ text }, i) => (i === 0 ? text : `(${text})`)).join(' ')
+/** The rules for commands, keys, channels and databases. */
+export function permissionsOf(user: User): string {
+  const showsDatabases = hasDatabaseRule(user)
+  const texts = user.selectors.map((selector) => selector.text(showsDatabases))
+  return texts.map((text, i) => (i === 0 ? text : `(${text})`)).join(' ')
 }
 
 /** All of the user's rules, separated by single spaces. */
@@ -169,7 +221,8 @@ export function isPasswordless({ isOn, needsNoPassword }: User): boolean {
 export function mayRun(user: User, command: number, onAllKeys = false): boolean {
   if (user.isUnrestricted) return true
   const isAllowed = user.selectors.some(
-    (selector) => selector.commands[command] === 1 && (selector.hasAllKeys || !onAllKeys),
+    (selector) =>
+      selector.commands[command] === 1 && !selector.withholds(command) && (selector.hasAllKeys || !onAllKeys),
   )
   return isAllowed && (user.bound === null || mayRun(user.bound, command, onAllKeys))
 }

@@ -353,16 +353,19 @@ export class InternalCommands {
     const blocker =
       this.checkCrossSlot(session, slots, () => watchedKeysOf(args, requestsAt)) ??
       this.checkExecAdmission(session, args, slots)
-    if (blocker !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
+    if (blocker !== undefined || this.#isAnyTouched(session, args, requestsAt)) session.transaction = null
     if (blocker === 'parked') return
     if (blocker !== undefined) return void refuseOrSignal(session, execAbortError(blocker))
     if (session.transaction === null) return writer.nilArray()
     dispatch.onRequest(session, EXEC)
   }
 
-  #isAnyTouched(args: Args, end: number): boolean {
+  #isAnyTouched({ isFromEdgeKey, user }: Session, args: Args, end: number): boolean {
     for (let i = 1; i < end; i += ARGS_PER_WATCH) {
-      if (this.isTouched(Number(args.text(i)), args.copy(i + 1), args.text(i + 2))) return true
+      const database = Number(args.text(i))
+      // An edge node could otherwise learn from the outcome whether a key of another database exists.
+      if (isFromEdgeKey && !user.mayUseDatabase(database)) return true
+      if (this.isTouched(database, args.copy(i + 1), args.text(i + 2))) return true
     }
     return false
   }

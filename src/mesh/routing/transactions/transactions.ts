@@ -280,7 +280,7 @@ class ForwardedTransaction implements SubRequestReceiver {
       const spec = queued.spec as CommandSpec
       const { args } = queued
       if (spec.name === 'select' && !isError(remoteReplies[next]!))
-        this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
+        this.#session.select(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
       if (spec.isForwardable) chunks.push(remoteReplies[next++]!)
       // A subscription for a disconnected client would never be cleaned up.
       else if (!spec.changesSubscriptions || this.#deps.node.clients.get(this.#session.id) === this.#session)

@@ -5,8 +5,9 @@
 
 import { Args, splitArray } from '../../../../resp/index.ts'
 import { fromLatin1 } from '../../../config/tokens.ts'
+import { NO_DATABASES_RULE } from '../../users/database-rule.ts'
 import type { Selector } from '../../users/selector.ts'
-import { flagsOf, textOf, type User } from '../../users/user.ts'
+import { flagsOf, hasDatabaseRule, textOf, type User } from '../../users/user.ts'
 import { arityError, NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { changeCatalog } from '../catalog-change.ts'
@@ -150,13 +151,18 @@ function getUser(call: Call): void {
   const { args, node, reply } = call
   const user = node.users.get(args.text(2))
   if (user === undefined) return reply.nil()
-  const writeSelector = ({ channelsText, commandsText, keysText }: Selector): void => {
+  const showsDatabases = hasDatabaseRule(user)
+  const selectorFieldCount = showsDatabases ? 4 : 3
+  const writeSelector = ({ channelsText, commandsText, databaseRule, keysText }: Selector): void => {
     for (const text of ['commands', commandsText, 'keys', keysText, 'channels', channelsText])
       reply.bulkText(text)
+    if (!showsDatabases) return
+    reply.bulkText('databases')
+    reply.bulkText(databaseRule === NO_DATABASES_RULE ? '' : databaseRule.text)
   }
   const [root, ...others] = user.selectors
   const flags = flagsOf(withPayloadFlag(user))
-  reply.map(6)
+  reply.map(3 + selectorFieldCount)
   reply.bulkText('flags')
   reply.set(flags.length)
   for (const flag of flags) reply.bulkText(flag)
@@ -166,7 +172,7 @@ function getUser(call: Call): void {
   reply.bulkText('selectors')
   reply.array(others.length)
   for (const selector of others) {
-    reply.map(3)
+    reply.map(selectorFieldCount)
     writeSelector(selector)
   }
 }
@@ -196,17 +202,19 @@ function generatePassword(call: Call): void {
 }
 
 function dryRun(call: Call): void {
-  const { args, node, reply } = call
+  const { args, node, reply, session } = call
   const user = node.users.get(args.text(2))
   if (user === undefined) return reply.error(`ERR User '${printable(args, 2, 128)}' not found`)
   const request = Args.fromList(Array.from({ length: args.count - 3 }, (_, i) => args.copy(3 + i)))
   const spec = commandTableOf(call).specOf(request)
   if (spec === undefined) return reply.error(`ERR Command '${printable(args, 3, 128)}' not found`)
   if (!spec.acceptsCount(request.count)) return reply.error(arityError(spec.fullName))
-  const { at, reason } = checkPermissions(call, user, spec, request) ?? {}
+  const { at, reason } = checkPermissions(call, user, spec, request, session.database) ?? {}
   if (reason === undefined) reply.ok()
   else if (reason === 'BY' || reason === 'GET') reply.bulkText(sortError(reason))
   else if (reason === 'command') reply.bulkText(commandDeniedText(user, spec.fullName))
+  else if (reason === 'database')
+    reply.bulkText(`User ${user.name} has no permissions to access database ${request.text(at!)}`)
   else reply.bulkText(`User ${user.name} has no permissions to access the '${request.text(at!)}' ${reason}`)
 }
 

@@ -7,6 +7,7 @@ import type { Args } from '../../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
 import {
   coldStartError,
+  databaseAfterLogin,
   isFromThisMachine,
   logFailedLogin,
   UNDECIDED,
@@ -20,6 +21,9 @@ import type { Call } from '../call.ts'
 import type { CommandSpec } from '../command-spec.ts'
 
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
+/** A forwarded transaction runs its logins last, so its other commands would use a different database than on the primary. */
+const MOVES_IN_TRANSACTION =
+  'ERR this user starts in another database, which is not possible inside a transaction: log in before MULTI'
 /** Matches how long a starting node holds requests for keys. */
 const WAIT_MS = 10_000
 
@@ -80,7 +84,7 @@ export function checkLoginState(
 }
 
 /** Authenticates the session from the current AUTH or HELLO. On failure, writes the error reply and returns false. */
-export function logIn({ args, node, nowMs, reply, spec, session }: Call): boolean {
+export function logIn({ args, mayBlock, node, nowMs, reply, spec, session }: Call): boolean {
   const credentials = credentialsOf(session, spec, args)!
   const externalUser = node.users.get(authResults.get(session) ?? ' ')
   const user =
@@ -91,6 +95,12 @@ export function logIn({ args, node, nowMs, reply, spec, session }: Call): boolea
     reply.error(WRONG_PASSWORD)
     return false
   }
+  const database = databaseAfterLogin(node, session, user)
+  if (database !== session.database && !mayBlock) {
+    reply.error(MOVES_IN_TRANSACTION)
+    return false
+  }
+  session.database = database
   session.isAuthenticated = true
   session.user = user
   return true

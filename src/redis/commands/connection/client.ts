@@ -507,6 +507,7 @@ const subcommands: readonly Command[] = [
     flags: ADMIN_FLAGS,
     group: 'connection',
     serve: noEvict,
+    isOpenToConfinedUsers: true,
     restAccess: 'unavailable',
     summary: 'Exempts this connection from client eviction',
     since: '7.0.0',

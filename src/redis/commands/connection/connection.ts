@@ -140,7 +140,7 @@ function select(call: Call): void {
   } else if (!isSelectable(database, node.config)) {
     reply.error('ERR DB index is out of range')
   } else {
-    session.database = database
+    session.select(database)
     reply.ok()
   }
 }
@@ -158,7 +158,7 @@ function reset(call: Call): void {
   dropTransaction(call)
   node.channels.forget(session)
   node.tracking.end(session)
-  session.database = 0
+  session.select(0)
   session.writer.protocol = 2
   beginLogin(node, session)
   session.name = ''
@@ -248,6 +248,7 @@ export const connectionCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     group: 'connection',
     serve: select,
+    findDatabases: () => [1],
     isForwardable: true,
     summary: 'Selects the database for this connection',
     since: '1.0.0',

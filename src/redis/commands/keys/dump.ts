@@ -297,6 +297,8 @@ export const dumpCommands: readonly Command[] = [
     findKeys: findMigrateKeys,
     serve: migrate,
     actsAsClient: true,
+    // The target may be this mesh, which trusts the address and the certificate of its own node.
+    isOpenToConfinedUsers: false,
     restAccess: 'admin',
     isSecret: isMigrateSecret,
     tips: ['nondeterministic_output'],

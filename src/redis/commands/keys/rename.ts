@@ -5,6 +5,7 @@
  * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-last'
  * stores the result in the last key and 'rename' moves the value.
  */
+import type { Args } from '../../../../resp/index.ts'
 import type { Origin } from '../../../store/effects/effect-log.ts'
 import { copyEntry } from '../../../store/entry-codec.ts'
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
@@ -129,6 +130,13 @@ function copy(call: Call): void {
   call.reply.integer(1)
 }
 
+/** The option may be repeated. */
+function findCopyDatabases(args: Args): number[] {
+  const positions: number[] = []
+  for (let i = 3; i + 1 < args.count; i++) if (args.is(i, 'DB')) positions.push(++i)
+  return positions
+}
+
 const NO_DATABASE = -1
 
 /**
@@ -185,6 +193,7 @@ export const renameCommands: readonly Command[] = [
     flags: WRITE | DENYOOM,
     keySpecs: [keyAt(1, 'RO access'), keyAt(2, 'OW update')],
     run: copy,
+    findDatabases: findCopyDatabases,
     since: '6.2.0',
     summary: 'Copies a value to another key',
     complexity: 'O(N) for N elements or bytes of the value',
@@ -197,6 +206,7 @@ export const renameCommands: readonly Command[] = [
     flags: WRITE | FAST,
     keySpecs: READS_AND_UPDATES_KEY,
     run: move,
+    findDatabases: () => [2],
     since: '1.0.0',
     summary: 'Moves a key to another database',
     complexity: 'O(1)',

@@ -187,7 +187,7 @@ const SUBCOMMANDS: readonly Command[] = [
   { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: ordered(restore), changesCatalog: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', tips: ['request_policy:all_shards', 'response_policy:all_succeeded'], summary: 'Restores libraries from a FUNCTION DUMP payload on all nodes' },
   { ...COMMON, name: 'dump', arity: 2, serve: dump, isForwardable: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
   { ...COMMON, name: 'list', arity: -2, serve: list, isForwardable: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', tips: ['nondeterministic_output_order'], summary: 'Lists the libraries and their functions' },
-  { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'], summary: 'Describes the running function and counts the libraries' },
+  { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, isOpenToConfinedUsers: false, tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'], summary: 'Describes the running function and counts the libraries' },
   { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), tips: ['request_policy:all_shards', 'response_policy:one_succeeded'], summary: 'Kills the running function if it has not performed a write' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the subcommands' },
 ]

@@ -78,7 +78,7 @@ export class ScriptCalls implements ScriptScope {
   #allows(spec: CommandSpec, args: Args): boolean {
     const { user } = this.#session.caller!
     return spec.acceptsCount(args.count)
-      ? checkPermissions(this.#executor.call, user, spec, args) === undefined
+      ? checkPermissions(this.#executor.call, user, spec, args, this.#session.database) === undefined
       : mayRun(user, spec.number)
   }
 
@@ -95,7 +95,7 @@ export class ScriptCalls implements ScriptScope {
     const caller = this.#session.caller!
     const denied = caller.user.isUnrestricted
       ? undefined
-      : aclErrorOf(this.#executor.call, caller, spec, args, 'script')
+      : aclErrorOf(this.#executor.call, caller, spec, args, 'script', this.#session.database)
     if (denied !== undefined) return denied
     if ((this.flags & NO_WRITES) !== 0 && (flags & (WRITE | MAY_REPLICATE)) !== 0) {
       return 'ERR Write commands are not allowed from read-only scripts.'

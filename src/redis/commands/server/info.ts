@@ -260,6 +260,7 @@ function aclStats({ node }: Call): string[] {
     `acl_access_denied_cmd:${denials.command}`,
     `acl_access_denied_key:${denials.key}`,
     `acl_access_denied_channel:${denials.channel}`,
+    `acl_access_denied_db:${denials.database}`,
   ]
 }
 

@@ -196,7 +196,12 @@ function summarizeEvent(event: LatencyEvent, nowSeconds: number): string {
   )
 }
 
-const COMMON = { flags: ADMIN | NOSCRIPT | LOADING | STALE, group: 'server', since: '2.8.13' } as const
+const COMMON = {
+  flags: ADMIN | NOSCRIPT | LOADING | STALE,
+  group: 'server',
+  since: '2.8.13',
+  isOpenToConfinedUsers: true,
+} as const
 
 export const latencyCommand: Command = {
   name: 'latency',

@@ -183,6 +183,7 @@ export const persistenceCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     categories: ['admin', 'dangerous'],
     serve: lastSave,
+    isOpenToConfinedUsers: true,
     tips: ['nondeterministic_output'],
     complexity: 'O(1)',
     summary: 'Returns the time of the last snapshot of this node',

@@ -100,6 +100,7 @@ export const serverCommands: readonly Command[] = [
     group: 'server',
     categories: ['admin', 'dangerous'],
     serve: role,
+    isOpenToConfinedUsers: true,
     since: '2.8.12',
     complexity: 'O(1)',
     summary: 'Returns the role of the node in replication',
