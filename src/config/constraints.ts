@@ -42,7 +42,8 @@ const CONSTRAINTS: readonly Constraint[] = [
 ]
 
 export function isConstrained(name: string, config: DirectiveValues): boolean {
-  if (name === 'maxmemory-policy') return config.number('forget-after') > 0
+  if (name === 'maxmemory-policy' || name === 'maxmemory-protected-keys')
+    return config.number('forget-after') > 0
   if (name === 'save' || name === 'forget-after') return true
   return CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
 }
@@ -70,6 +71,10 @@ export function constraintViolations(config: DirectiveValues, isClient = false):
   if (config.number('forget-after') > 0 && !isPureCache)
     problems.push(
       'forget-after: it can lose acknowledged writes, so it is only for a cache. Set a maxmemory-policy that evicts and appendonly no, or use forget-after 0',
+    )
+  if (config.number('forget-after') > 0 && config.list('maxmemory-protected-keys').length > 0)
+    problems.push(
+      'forget-after: it can lose acknowledged writes, so it cannot be combined with maxmemory-protected-keys. Use forget-after 0',
     )
   if (isSocketOnly(config) && config.is('mesh'))
     problems.push('port: 0 with unixsocket disables TCP, which a mesh needs. Set mesh no, or choose a port')

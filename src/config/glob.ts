@@ -139,3 +139,25 @@ export function nameMatcher(pattern: string): (name: string) => boolean {
   const bytes = Buffer.from(pattern, 'latin1')
   return (name) => matchesGlob(bytes, 0, bytes.length, Buffer.from(name, 'latin1'), 0, name.length, true)
 }
+
+/** Matches keys against several patterns. Most keys are ruled out by their first byte. */
+export class GlobSet {
+  /** For each byte, the patterns that can match a key which begins with it. */
+  readonly #byFirstByte: (readonly Buffer[])[]
+  readonly #matchesEmptyKey: boolean
+
+  constructor(patterns: readonly string[]) {
+    const all = patterns.map((pattern) => Buffer.from(pattern, 'latin1'))
+    this.#byFirstByte = Array.from({ length: 256 }, (_, byte) =>
+      all.filter((pattern) => pattern[0] === STAR || step(pattern, 0, pattern.length, byte, false) !== 0),
+    )
+    this.#matchesEmptyKey = patterns.includes('*')
+  }
+
+  matches(key: Uint8Array, start: number, end: number): boolean {
+    if (start === end) return this.#matchesEmptyKey
+    for (const pattern of this.#byFirstByte[key[start]!]!)
+      if (matchesGlob(pattern, 0, pattern.length, key, start, end, false)) return true
+    return false
+  }
+}

@@ -66,7 +66,7 @@ export const membershipDirectives = [
     unit: 'seconds',
     isMutable: true,
     isMeshWide: true,
-    doc: 'How long a mesh that has lost its majority waits for the silent nodes before it runs `hypercache forget` for them by itself. The time counts only while most nodes are running, and one of them is new or has restarted. **If the silent nodes were only cut off, both sides accept writes, and those of one side are discarded when they meet.** It is meant for a pure cache, and requires a `maxmemory-policy` that evicts, and `appendonly no`. With `0`, the mesh waits for an operator.',
+    doc: 'How long a mesh that has lost its majority waits for the silent nodes before it runs `hypercache forget` for them by itself. The time counts only while most nodes are running, and one of them is new or has restarted. **If the silent nodes were only cut off, both sides accept writes, and those of one side are discarded when they meet.** It is meant for a pure cache, and requires a `maxmemory-policy` that evicts, no `maxmemory-protected-keys`, and `appendonly no`. With `0`, the mesh waits for an operator.',
   },
   {
     ...milliseconds,

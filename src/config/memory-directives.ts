@@ -3,6 +3,7 @@
  * a directive's `doc` explains the difference.
  */
 import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
+import { PRESET_NAMES, PROTECTED_ITEM, PROTECTED_ITEMS_MAX } from './protected-keys.ts'
 
 const lazyFree = {
   type: 'bool',
@@ -65,6 +66,17 @@ export const memoryDirectives = [
     isMutable: true,
     isMeshWide: true,
     doc: 'Which keys to evict at `maxmemory`: the least recently used (`lru`), the least frequently used (`lfu`), random keys (`random`) or those that expire soonest (`ttl`). The `allkeys` policies consider every key, and the `volatile` policies only keys with a TTL. With `noeviction`, writes are refused instead. For a pure cache, use `allkeys-lru` or `allkeys-lfu`.',
+  },
+  {
+    name: 'maxmemory-protected-keys',
+    type: 'list',
+    default: '',
+    itemsMax: PROTECTED_ITEMS_MAX,
+    pattern: PROTECTED_ITEM,
+    patternText: `separate the items with spaces. Each must be a preset (${PRESET_NAMES.join(' ')}), or a pattern of up to 128 printable characters without commas and quotes`,
+    isMutable: true,
+    isMeshWide: true,
+    doc: `Keys that are never evicted, in any database: up to ${PROTECTED_ITEMS_MAX} patterns as in KEYS, or presets for the default keys of queue libraries (\`${PRESET_NAMES.join(' ')}\`). Protected keys still expire. When nothing else is left to evict, writes get \`-OOM\` (see docs/operations/memory.md).`,
   },
   {
     name: 'maxmemory-samples',

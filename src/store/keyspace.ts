@@ -14,6 +14,7 @@ import type { LargeValue } from './collections/large-value.ts'
 import { Entries } from './entries.ts'
 import * as E from './entry.ts'
 import { DATABASE_COUNT } from './entry.ts'
+import type { ProtectedKeys } from './eviction/protected-keys.ts'
 import { Hlc } from './hybrid-logical-clock.ts'
 import { ExpiryIndex } from './index/expiry-index.ts'
 import { HashIndex } from './index/hash-index.ts'
@@ -70,6 +71,8 @@ export class Keyspace {
   journal: Journal | null = null
   /** The removed keys; null unless a WATCH through another node needs them. */
   tombstones: Tombstones | null = null
+  /** Null unless some keys must not be evicted. */
+  protectedKeys: ProtectedKeys | null = null
   /** Null while no point-in-time snapshot is open. */
   snapshots: SnapshotHooks | null = null
   /** Number of watched keys and blocked clients, plus 1 for snapshots. While 0, `observer.onChanged` is not called. */
@@ -341,7 +344,7 @@ export class Keyspace {
     if (reason === 'expired') this.expiries.lastExpiredMs[this.#foundSlot] = this.nowMs
     const timer = reason === 'expired' && this.entries.isLarge(ref) ? this.expiryTimer : null
     timer?.start()
-    this.#discard(this.#foundSlot, ref, reason)
+    this.#discard(this.#foundSlot, this.#foundHash, ref, reason)
     timer?.stop()
   }
 
@@ -401,6 +404,7 @@ export class Keyspace {
       beforeMs,
       expiryMs,
     )
+    this.protectedKeys?.onExpiryChanged(this.#foundSlot, this.#foundHash, ref, beforeMs !== 0)
   }
 
   /** A lower bound on the expiry times of a hash's fields. 0 if there are none, or if the entry is not a hash. */
@@ -455,11 +459,11 @@ export class Keyspace {
     const toRemove: number[] = []
     const kept: number[] = []
     this.index.each(slot, (hash, ref) => {
-      if (database === -1 || this.entries.databaseOf(ref) === database) toRemove.push(ref)
+      if (database === -1 || this.entries.databaseOf(ref) === database) toRemove.push(hash, ref)
       else kept.push(hash, ref)
     })
     if (toRemove.length === 0) return
-    for (const ref of toRemove) this.#discard(slot, ref, reason)
+    for (let i = 0; i < toRemove.length; i += 2) this.#discard(slot, toRemove[i]!, toRemove[i + 1]!, reason)
     this.index.clear(slot)
     for (let i = 0; i < kept.length; i += 2) this.#reinsert(slot, kept[i]!, kept[i + 1]!)
   }
@@ -511,6 +515,7 @@ export class Keyspace {
     })
     this.index.reset()
     this.keyCount.fill(0)
+    this.protectedKeys?.reset()
     this.expiries.earliestMs = Number.POSITIVE_INFINITY
     this.expiries.perDatabase.fill(0)
     this.#foundRef = 0
@@ -520,6 +525,7 @@ export class Keyspace {
     this.#hashKey(key, start, end)
     this.index.insert(this.#foundSlot, this.#foundHash, ref)
     this.keyCount[database]!++
+    this.protectedKeys?.onCreated(this.#foundSlot, this.#foundHash, ref)
     this.entries.setAccess(ref, this.nextLfuState === null ? this.accessClock : this.nextLfuState(-1))
     this.#foundRef = ref
     if (this.observer !== null && this.observer.onCreated !== null) this.observer.onCreated(database, ref)
@@ -569,7 +575,7 @@ export class Keyspace {
   }
 
   /** Performs every step of a removal except updating the index. */
-  #discard(slot: number, ref: number, reason: RemoveReason): void {
+  #discard(slot: number, hash: number, ref: number, reason: RemoveReason): void {
     const entries = this.entries
     const database = entries.databaseOf(ref)
     if (this.snapshots !== null) this.snapshots.beforeRemove(ref)
@@ -579,6 +585,7 @@ export class Keyspace {
     const word = (ref & SEGMENT_MASK) << 2
     if (entries.versionOf(ref) !== 0) this.digest.subtract(slot, u32, word)
     this.keyCount[database]!--
+    this.protectedKeys?.onRemoved(slot, hash, ref)
     entries.free(ref)
     this.#foundRef = 0
   }

@@ -8,6 +8,7 @@ import { copyBytes, type ReplyWriter } from '../../resp/index.ts'
 import { supersedes } from './effects/replay-rule.ts'
 import { type Entries, INLINE_VALUE_MAX } from './entries.ts'
 import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from './entry.ts'
+import type { ProtectedKeys } from './eviction/protected-keys.ts'
 import type { Hlc } from './hybrid-logical-clock.ts'
 import type { HashIndex } from './index/hash-index.ts'
 import type { LookAhead } from './index/look-ahead.ts'
@@ -32,6 +33,7 @@ export interface PlainStrings {
   readonly keyCount: Float64Array
   readonly terms: Uint32Array
   readonly tombstones: Tombstones | null
+  readonly protectedKeys: ProtectedKeys | null
   readonly observer: KeyspaceObserver | null
   readonly snapshots: SnapshotHooks | null
   /** Null unless an LFU eviction policy is set. The argument is -1 for a new entry. */
@@ -100,6 +102,7 @@ function createPlain(
   space.entries.setAccess(ref, space.nextLfuState === null ? space.accessClock : space.nextLfuState(-1))
   space.index.insert(slot, hash, ref)
   space.keyCount[database]!++
+  space.protectedKeys?.onCreated(slot, hash, ref)
   space.tombstones?.onEntryCreated(space, ref, slot, hash)
   return ref
 }
@@ -139,7 +142,9 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
   doubles[at] = expiryMs
   // The expiry index keeps a lower bound on the earliest expiry, so extending a TTL (the common case) needs no update.
   const isIndexCurrent = before !== 0 ? expiryMs >= before : expiryMs === 0
-  if (!isIndexCurrent) expiries.onChanged(lookAhead.slot, lookAhead.hash, database, before, expiryMs)
+  if (isIndexCurrent) return
+  expiries.onChanged(lookAhead.slot, lookAhead.hash, database, before, expiryMs)
+  space.protectedKeys?.onExpiryChanged(lookAhead.slot, lookAhead.hash, ref, before !== 0)
 }
 
 /**

@@ -264,6 +264,7 @@ export class Agent implements AgentMethods {
       keys: space.totalKeyCount(),
       keysServed: this.#keysServed(),
       usedBytes: Math.round(space.usedBytes()),
+      protectedBytes: space.protectedKeys?.bytes ?? 0,
       maxBytes: config.number('maxmemory'),
       residentBytes: ports.readProcess().residentBytes,
       cpuPercent: statistics.cpu.percent,

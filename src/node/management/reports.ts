@@ -26,6 +26,7 @@ export const NODE_STATS = object({
   keys: count('Keys stored on the node, replicas included.'),
   keysServed: count('Keys of which the node is the primary.'),
   usedBytes: count('Memory that counts toward maxmemory.'),
+  protectedBytes: count('An estimate of the part that maxmemory-protected-keys exempts from eviction.'),
   maxBytes: count('maxmemory; 0: no limit.'),
   residentBytes: count('Memory of the whole process.'),
   cpuPercent: count('CPU usage of the process over ten seconds; 100: one core.'),

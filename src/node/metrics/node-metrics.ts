@@ -80,11 +80,12 @@ function requestDurations({ node }: ScrapeContext): Sample[] {
   })
 }
 
-function memoryKinds({ memory }: ScrapeContext): readonly Sample[] {
+function memoryKinds({ memory, node }: ScrapeContext): readonly Sample[] {
   const kinds = {
     used: memory.usedBytes,
     peak: memory.peakBytes,
     dataset: memory.datasetBytes,
+    protected: node.space.protectedKeys?.bytes ?? 0,
     overhead: memory.overheadBytes,
     clients: memory.clientBytes,
     heap: memory.heapUsedBytes,
@@ -204,7 +205,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'memory_bytes',
     kind: 'gauge',
     labelNames: ['kind'],
-    help: 'Memory usage by kind. The `used` kind counts toward `maxmemory`, and `resident` is the RSS of the process.',
+    help: 'Memory usage by kind. The `used` kind counts toward `maxmemory`, `protected` estimates the part of it that `maxmemory-protected-keys` exempts from eviction, and `resident` is the RSS of the process.',
     read: memoryKinds,
   },
   {

@@ -64,6 +64,8 @@ const LAZY_FREE = { intervalMs: 4, sliceUs: 500, stepsMax: 16 }
 /** Above maxmemory, entries are evicted in small steps to avoid latency spikes. */
 const EVICTIONS_PER_STEP_MAX = 128
 const EVICTION_INTERVAL_MS = 2
+/** Between the steps that count the existing keys after `maxmemory-protected-keys` has changed. */
+const COUNTING_INTERVAL_MS = 2
 
 /** Shared by all nodes in the process. */
 let commandTable: CommandTable | undefined
@@ -208,6 +210,10 @@ export class Node {
       {
         intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleDelayMs : LAZY_FREE.intervalMs),
         run: () => this.#freeDeleted(),
+      },
+      {
+        intervalMs: () => (space.protectedKeys?.isCounting ? COUNTING_INTERVAL_MS : this.#cycleDelayMs),
+        run: () => space.protectedKeys?.step(),
       },
       {
         intervalMs: () => (isEvicting ? EVICTION_INTERVAL_MS : this.#cycleDelayMs),

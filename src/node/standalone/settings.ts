@@ -4,7 +4,9 @@
  */
 import type { OutputLimits, ServerLimits } from '../../../resp/index.ts'
 import { findDirective } from '../../config/directives.ts'
+import { GlobSet } from '../../config/glob.ts'
 import type { Config, DirectiveName } from '../../config/index.ts'
+import { protectedPatterns } from '../../config/protected-keys.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import { dumpAllowanceBytes } from '../../redis/session/request-limits.ts'
 import type { LogThreshold } from '../../runtime/log/log.ts'
@@ -44,6 +46,13 @@ const SETTINGS: readonly Setting[] = [
       settings.lfuLogFactor = config.number('lfu-log-factor')
       settings.lfuDecayMinutes = config.number('lfu-decay-time')
       node.eviction.refresh(node.state.ports.wallMs())
+    },
+  },
+  {
+    directives: ['maxmemory-protected-keys'],
+    apply: ({ eviction }, config) => {
+      const patterns = protectedPatterns(config.list('maxmemory-protected-keys'))
+      eviction.protect(patterns.length === 0 ? null : new GlobSet(patterns))
     },
   },
   {

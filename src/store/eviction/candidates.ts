@@ -7,7 +7,7 @@
  * are spread over the slots. Several parts are drawn at once, which lets the processor wait for their entries together, and keeps
  * keys that share a hash tag from competing only with each other.
  *
- * `eligibleCountIn` and `#isEligible` say which keys may be evicted, and must agree.
+ * `eligibleCount`, `eligibleCountIn` and `isEligible` say which keys may be evicted. The counts must never be too low.
  */
 import type { Keyspace } from '../keyspace.ts'
 import { idleSeconds, lfuCounter } from './access.ts'
@@ -75,7 +75,7 @@ export class Candidates {
     this.onSlotsChanged()
   }
 
-  /** Call when `isEvictableSlot` has changed its answers. */
+  /** Call when `isEvictableSlot` has changed its answers, or other keys have become eligible. */
   onSlotsChanged(): void {
     this.#slots.invalidate()
     this.#unspentSamples = 0
@@ -83,7 +83,23 @@ export class Candidates {
 
   /** The number of keys in the slot that the policy may evict, whichever node is their primary. */
   eligibleCountIn(slot: number): number {
-    return this.isVolatileOnly ? this.#space.expiries.perSlot[slot]! : this.#space.index.countOf(slot)
+    const { expiries, index, protectedKeys } = this.#space
+    if (this.isVolatileOnly) return expiries.perSlot[slot]! - (protectedKeys?.volatilePerSlot[slot] ?? 0)
+    return index.countOf(slot) - (protectedKeys?.perSlot[slot] ?? 0)
+  }
+
+  /** The same for all slots together. */
+  get eligibleCount(): number {
+    const { expiries, keyCount, protectedKeys } = this.#space
+    const counts = this.isVolatileOnly ? expiries.perDatabase : keyCount
+    let count = 0
+    for (let database = 0; database < counts.length; database++) count += counts[database]!
+    return count - ((this.isVolatileOnly ? protectedKeys?.volatileCount : protectedKeys?.count) ?? 0)
+  }
+
+  isEligible(ref: number): boolean {
+    const { entries, protectedKeys } = this.#space
+    return (!this.isVolatileOnly || entries.expiryOf(ref) !== 0) && protectedKeys?.has(ref) !== true
   }
 
   hasAny(): boolean {
@@ -105,10 +121,6 @@ export class Candidates {
       if (!this.#sampleRound()) return 0
     }
     return this.#takeFromPool()
-  }
-
-  #isEligible(ref: number): boolean {
-    return !this.isVolatileOnly || this.#space.entries.expiryOf(ref) !== 0
   }
 
   #partCountOf(slot: number): number {
@@ -133,7 +145,7 @@ export class Candidates {
     const ref = refs[candidate]!
     const slot = slots[candidate]!
     if (!this.#isEvictableSlot(slot) || !this.#space.isIndexed(slot, hashes[candidate]!, ref)) return false
-    if (!this.#isEligible(ref)) return false
+    if (!this.isEligible(ref)) return false
     // A score falls only if the key has been used, or given a later expiry, since it was sampled.
     return this.#criterion === 'random' || this.#scoreOf(ref) >= scores[candidate]!
   }
@@ -168,7 +180,7 @@ export class Candidates {
     const { count, hashes, refs, scores, slots } = this.#unranked
     for (let i = 0; i < count; i++) scores[i] = this.#scoreOf(refs[i]!)
     for (let i = 0; i < count; i++) {
-      if (!this.#isEligible(refs[i]!)) continue
+      if (!this.isEligible(refs[i]!)) continue
       this.#unspentSamples++
       if (this.#pool.accepts(scores[i]!)) this.#pool.add(slots[i]!, hashes[i]!, refs[i]!, scores[i]!)
     }

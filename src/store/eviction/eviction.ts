@@ -10,6 +10,7 @@ import type { EffectLog } from '../effects/effect-log.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { lfuTouched, lruClock } from './access.ts'
 import { Candidates } from './candidates.ts'
+import { type KeyMatcher, ProtectedKeys } from './protected-keys.ts'
 import { SlotSampler } from './slot-sampler.ts'
 
 const EVICTIONS_PER_CALL_MAX = 64
@@ -112,6 +113,16 @@ export class Eviction {
     if (lfuDecayMinutes < 0 || lfuLogFactor < 0) throw new Error('eviction: negative LFU settings')
   }
 
+  /** Exempts the matching keys from eviction, or none if `patterns` is null. */
+  protect(patterns: KeyMatcher | null): void {
+    const space = this.#space
+    space.protectedKeys = patterns && new ProtectedKeys(space.entries, space.index, patterns)
+    this.#candidates.onSlotsChanged()
+    this.#heldSlots.invalidate()
+    this.#toleratedBytes = Number.POSITIVE_INFINITY
+    this.#backoffUntilMs = 0
+  }
+
   isOverLimit(): boolean {
     return this.#isOver(1)
   }
@@ -169,8 +180,14 @@ export class Eviction {
     return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
   }
 
-  get isVolatileOnly(): boolean {
-    return this.#candidates.isVolatileOnly
+  /** Whether there may be keys for which `isEvictable` is false. */
+  get keepsSomeKeys(): boolean {
+    return this.#candidates.isVolatileOnly || this.#space.protectedKeys !== null
+  }
+
+  /** Whether an evicting policy may choose this entry, whichever node is its primary. */
+  isEvictable(ref: number): boolean {
+    return this.#candidates.isEligible(ref)
   }
 
   /** Whether this node is the primary of a key that it may evict. */
@@ -265,9 +282,7 @@ export class Eviction {
 
   /** True if there may be entries to evict. Checked first: full memory with nothing to evict must fail writes cheaply. */
   #hasCandidates(): boolean {
-    const counts = this.#candidates.isVolatileOnly ? this.#space.expiries.perDatabase : this.#space.keyCount
-    for (let database = 0; database < counts.length; database++) if (counts[database] !== 0) return true
-    return false
+    return this.#candidates.eligibleCount > 0
   }
 
   #isEvictableSlot(slot: number): boolean {

@@ -73,13 +73,14 @@ function activityOf({ disk, slotsImporting, slotsMigrating, hints, uptimeSeconds
 
 function textsOf(stats) {
   if (stats === null) return { work: 'no report', memory: NONE, operations: NONE, p99: NONE }
-  const { disk, usedBytes, maxBytes, latency } = stats
+  const { disk, usedBytes, protectedBytes, maxBytes, latency } = stats
   return {
     work: activityOf(stats),
     keysServed: counted(stats.keysServed, 'key'),
     keys: counted(stats.keys, 'key'),
     memory: bytes(usedBytes),
     limit: maxBytes > 0 ? `${percent(usedBytes, maxBytes)} of ${bytes(maxBytes)}` : 'no limit',
+    protected: protectedBytes > 0 ? `${percent(protectedBytes, maxBytes || usedBytes)} protected` : '',
     disk: disk ? `${bytes(disk.usedBytes)} on disk` : '',
     operations: number(stats.opsPerSecond),
     clients: counted(stats.clients, 'client'),

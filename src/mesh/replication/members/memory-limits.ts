@@ -120,7 +120,7 @@ export class MemoryLimits implements MemberMemory {
 
   /** The usage of this node at which the smaller node is full. */
   #limitFor(nodeId: NodeId): number {
-    const { eviction, selfId } = this.#deps
+    const { selfId } = this.#deps
     const maxmemory = this.#announced.get(nodeId)!
     const roomBytes = maxmemory - FIXED_BYTES
     if (roomBytes <= 0) return this.#hasCopy(nodeId) ? maxmemory : UNLIMITED
@@ -128,8 +128,7 @@ export class MemoryLimits implements MemberMemory {
     const census = this.#census
     if (census === undefined) return UNLIMITED
     const shards = this.#shardsOf(nodeId)
-    const keptBytes = eviction.isVolatileOnly ? sumOf(census.persistentBytes, shards) : 0
-    if (keptBytes > roomBytes && !this.#hasCopy(nodeId)) return UNLIMITED
+    if (sumOf(census.unevictableBytes, shards) > roomBytes && !this.#hasCopy(nodeId)) return UNLIMITED
     const sharedBytes = sumOf(census.bytes, shards)
     if (sharedBytes === 0) return UNLIMITED
     return FIXED_BYTES + roomBytes * Math.max(1, sumOf(census.bytes, this.#shardsOf(selfId)) / sharedBytes)
@@ -142,12 +141,12 @@ export class MemoryLimits implements MemberMemory {
     if (space.usedBytes() < maxmemory / 2 || maxmemory <= FIXED_BYTES) return false
     const shards = this.#shardsOf(nodeId)
     const storesAll = this.#shardsOf(selfId).every((shard) => shards.includes(shard))
-    return !storesAll || (eviction.isVolatileOnly && !this.#hasCopy(nodeId))
+    return !storesAll || (eviction.keepsSomeKeys && !this.#hasCopy(nodeId))
   }
 
   #continueCensus(nowMs: number): void {
     if (this.#census !== undefined && nowMs < this.#censusDueMs) return
-    const census = (this.#nextCensus ??= new Census(this.#deps.space))
+    const census = (this.#nextCensus ??= new Census(this.#deps.space, this.#deps.eviction))
     if (!census.step(CENSUS_KEYS_PER_TICK)) return
     this.#census = census
     this.#nextCensus = undefined

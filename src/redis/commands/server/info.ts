@@ -191,6 +191,7 @@ function memory({ node }: Call): string[] {
     `maxmemory:${maxmemory}`,
     `maxmemory_human:${humanBytes(maxmemory)}`,
     `maxmemory_policy:${node.config.text('maxmemory-policy')}`,
+    ...protectedMemory(node, maxmemory),
     `allocator_frag_ratio:${ratio(held.activeBytes, held.allocatedBytes).toFixed(2)}`,
     `allocator_frag_bytes:${held.activeBytes - held.allocatedBytes}`,
     `allocator_rss_ratio:${ratio(held.residentBytes, held.activeBytes).toFixed(2)}`,
@@ -215,6 +216,17 @@ function memory({ node }: Call): string[] {
     `active_defrag_running:${Math.ceil(node.defragmentation.effortPercent)}`,
     `lazyfree_pending_objects:${node.space.entries.large.lazyFree.waitingCount}`,
     `lazyfreed_objects:${node.space.entries.large.lazyFree.freedCount}`,
+  ]
+}
+
+/** The percentage is of maxmemory, or 0 if there is no limit. */
+function protectedMemory({ config, space }: Call['node'], maxmemory: number): string[] {
+  const bytes = space.protectedKeys?.bytes ?? 0
+  return [
+    `maxmemory_protected_keys:${config.list('maxmemory-protected-keys').join(' ')}`,
+    `protected_keys:${space.protectedKeys?.count ?? 0}`,
+    `used_memory_protected:${bytes}`,
+    `used_memory_protected_perc:${(maxmemory === 0 ? 0 : (100 * bytes) / maxmemory).toFixed(2)}%`,
   ]
 }
 
