@@ -5,6 +5,7 @@
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { MISS_COUNTS } from './cache-reports.ts'
+import { EVICTION_REPORT } from './eviction-diagnosis.ts'
 import { MEMORY_REPORT } from './memory-diagnosis.ts'
 import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_STATS } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
@@ -73,6 +74,7 @@ export const AGENT_REQUESTS = {
       probedBy: listOf(text(), 'Nodes whose UDP probes have arrived in that time.'),
       linkedTo: listOf(text(), 'Nodes whose frames have arrived in that time.'),
       memory: MEMORY_REPORT,
+      eviction: EVICTION_REPORT,
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       replicationFactor: count('The configured value.'),
       placement: text('The configured value.'),

@@ -27,6 +27,7 @@ import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import type { CacheReport, EdgeList } from './cache-reports.ts'
+import { evictionReportOf } from './eviction-diagnosis.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import { memoryReportOf } from './memory-diagnosis.ts'
 import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
@@ -222,6 +223,7 @@ export class Agent implements AgentMethods {
         .map(({ nodeId }) => nodeId)
         .filter(wasSeenRecently),
       memory: memoryReportOf(this.#node),
+      eviction: evictionReportOf(this.#node, this.#sizes),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'single-primary' : this.#node.config.text('placement'),

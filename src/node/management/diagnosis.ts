@@ -9,6 +9,7 @@ import { formatDuration, formatList, pluralize } from '../../runtime/log/operato
 import { placementMismatch, placementText } from '../../runtime/log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { cacheProblems, cacheSummary } from './cache-diagnosis.ts'
+import { evictionProblems, evictionSummary, isScanningKeys } from './eviction-diagnosis.ts'
 import { regroupingAdvice } from './group-diagnosis.ts'
 import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
@@ -48,8 +49,8 @@ const CHECKS: readonly Check[] = [
   },
   {
     check: 'memory',
-    problems: ({ examined }) => memoryProblems(examined),
-    okText: memorySummary,
+    problems: ({ examined }) => [...memoryProblems(examined), ...evictionProblems(examined)],
+    okText: (nodes) => memorySummary(nodes) + evictionSummary(nodes),
   },
   { check: 'disk', problems: damagedDisks, okText: disks },
   {
@@ -392,6 +393,8 @@ interface Diagnostics {
 
 const PROBE_ROUNDS = 3
 const PAUSE_MS = 100
+/** Until then, the facts are collected again while a node is scanning its keys. */
+const SCAN_WAIT_MS = 3000
 
 /**
  * Collects the data for `hypercache doctor`. For several rounds, all nodes probe each other and read their clocks; then
@@ -417,7 +420,9 @@ export function collectDiagnostics(management: Management, done: (diagnostics: D
         else if (reading === undefined) diagnostics.silent.push(member)
         else diagnostics.examined.push({ ...member, facts, clock: reading })
       }
-      done(diagnostics)
+      const mayWait = clock.monotonicMs() - startedMs < SCAN_WAIT_MS
+      if (mayWait && isScanningKeys(diagnostics.examined)) clock.after(PAUSE_MS, collect)
+      else done(diagnostics)
     })
   const probe = (round: number): void => {
     if (round > PROBE_ROUNDS) return collect()

@@ -282,9 +282,12 @@ function tooSmall({ nodes }: Mesh): Text | undefined {
 function full({ nodes }: Mesh): Text | undefined {
   const affected = nodes.filter(({ condition }) => condition?.isFull)
   if (affected.length === 0) return undefined
+  const hasProtectedKeys = affected.some(({ stats }) => stats?.protectedBytes)
   return {
     text: `${namesOf(affected)} ${affected.length === 1 ? 'is' : 'are'} full, so writes get -OOM.`,
-    advice: 'Raise maxmemory, add nodes, or set a maxmemory-policy that evicts.',
+    advice: hasProtectedKeys
+      ? 'Raise maxmemory, delete protected keys, or narrow maxmemory-protected-keys. Other keys need a maxmemory-policy that evicts them.'
+      : 'Raise maxmemory, add nodes, or set a maxmemory-policy that evicts.',
   }
 }
 

@@ -1,9 +1,11 @@
 /**
- * Finds this node's largest keys and streams and the memory used per prefix. Runs only while an operator is polling.
+ * Finds this node's largest keys and streams, the memory used per prefix, and queues whose keys could be evicted. Runs only while an operator is polling.
  *
  * Random sampling would miss one huge key among ten million, so this scans all keys that the node serves, in steps too
  * short for clients to notice. The scan is in hash order, so a partial scan is a random sample.
  */
+import { GlobSet } from '../../config/glob.ts'
+import { protectedPatterns, QUEUE_PRESETS } from '../../config/protected-keys.ts'
 import { countAll, isServed } from '../../redis/commands/keys/served-slots.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import { NAME_BYTES_MAX } from '../../redis/stats/hot-keys.ts'
@@ -27,6 +29,8 @@ const FRESH_MS = 10_000
 /** Results are discarded after this long without a poll. */
 const STALE_MS = 60_000
 
+const QUEUE_MARKERS = QUEUE_PRESETS.map(({ markers, name }) => ({ name, markers: new GlobSet(markers) }))
+
 class Walk {
   slot = 0
   hash = 0
@@ -34,13 +38,15 @@ class Walk {
   readonly largest: SizedKey[] = []
   readonly streams: SizedKey[] = []
   readonly prefixes = new Map<string, { keys: number; bytes: number }>()
+  /** For each preset, one unprotected key of its library. */
+  readonly queueKeys = new Map<string, Buffer>()
 }
 
 export class KeySizeWalk {
   readonly #node: NodeState
   readonly #clock: Clock
   #walk = new Walk()
-  #complete: KeySizes | undefined
+  #complete: Walk | undefined
   #lastPollMs = Number.NEGATIVE_INFINITY
   #completedMs = 0
   #isRunning = false
@@ -59,7 +65,16 @@ export class KeySizeWalk {
     if (!this.#isRunning && !isFresh) this.#step()
     const { servedSlots, space } = this.#node
     const keyCount = Math.max(this.#walk.keysVisited + 1, countAll(space, servedSlots))
-    return this.#complete ?? sizesOf(this.#walk, keyCount)
+    return this.#complete
+      ? sizesOf(this.#complete, this.#complete.keysVisited)
+      : sizesOf(this.#walk, keyCount)
+  }
+
+  /** The presets that would protect the queues which the scan has found. The patterns may have changed since. */
+  unprotectedQueues(): string[] {
+    const patterns = new GlobSet(protectedPatterns(this.#node.config.list('maxmemory-protected-keys')))
+    const found = [...(this.#complete ?? this.#walk).queueKeys]
+    return found.filter(([, key]) => !patterns.matches(key, 0, key.length)).map(([preset]) => preset)
   }
 
   readonly #step = (): void => {
@@ -71,7 +86,7 @@ export class KeySizeWalk {
     const isBusy = this.#node.statistics.opsPerSecond > BUSY_OPS_PER_SECOND
     if (this.#isRunning) this.#clock.after(isBusy ? BUSY_STEP_GAP_MS : STEP_GAP_MS, this.#step)
     if (!isComplete) return
-    this.#complete = sizesOf(this.#walk, this.#walk.keysVisited)
+    this.#complete = this.#walk
     this.#completedMs = nowMs
     this.#walk = new Walk()
   }
@@ -86,7 +101,10 @@ export class KeySizeWalk {
       if (walk.hash === 0) walk.slot++
     }
     walk.keysVisited += refs.length
-    for (const ref of refs) this.#visit(walk, ref)
+    for (const ref of refs) {
+      this.#visit(walk, ref)
+      this.#noteQueue(walk, ref)
+    }
   }
 
   #visit({ largest, prefixes, streams }: Walk, ref: number): void {
@@ -101,6 +119,16 @@ export class KeySizeWalk {
     sum.bytes += bytes
     this.#offer(largest, ref, bytes)
     if (TYPE_NAMES[entries.typeOf(ref)] === 'stream') this.#offer(streams, ref, bytes)
+  }
+
+  #noteQueue({ queueKeys }: Walk, ref: number): void {
+    const { entries, protectedKeys } = this.#node.space
+    const [bytes, start] = [entries.keyBuffer(ref), entries.keyStart(ref)]
+    const end = start + entries.keyLength(ref)
+    if (end - start > NAME_BYTES_MAX) return
+    for (const { markers, name } of QUEUE_MARKERS)
+      if (markers.matches(bytes, start, end) && !queueKeys.has(name) && !protectedKeys?.has(ref))
+        queueKeys.set(name, Buffer.copyBytesFrom(bytes, start, end - start))
   }
 
   /** Keeps the largest keys in `list`, in descending order. */
