@@ -26,6 +26,7 @@ function inPython(title: string, name: string, module = name): Framework {
 }
 
 export const CELERY = inPython('Celery', 'celery')
+export const RQ = inPython('RQ', 'rq')
 export const DJANGO = inPython("Django's cache", 'django', 'django.core.cache.backends.redis')
 export const SIDEKIQ: Framework = {
   title: 'Sidekiq',
@@ -37,7 +38,7 @@ export const SIDEKIQ: Framework = {
 export const FRAMEWORKS: readonly Framework[] = [
   inPython('redis-py', 'redis_py', 'redis'),
   CELERY,
-  inPython('RQ', 'rq'),
+  RQ,
   DJANGO,
   SIDEKIQ,
   { title: 'phpredis', command: 'php', file: 'with_phpredis.php', probe: ['--ri', 'redis'] },

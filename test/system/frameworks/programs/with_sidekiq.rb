@@ -1,4 +1,5 @@
 # Sidekiq's server loads this file too. `produce` adds jobs until a line comes, and ends with its input.
+# `hold` keeps jobs unfinished until its input ends.
 ENV['REDIS_URL'] = "redis://127.0.0.1:#{ENV.fetch($PROGRAM_NAME == __FILE__ ? 'ENTRY_PORT' : 'OTHER_PORT')}/0"
 require 'sidekiq'
 require 'sidekiq/api'
@@ -10,6 +11,7 @@ class Note
     return warn("done: #{word}") if word.is_a?(Integer)
     raise 'as the test wants' if word == 'fail'
 
+    Sidekiq.redis { |redis| redis.blpop('release') } if word == 'blocked'
     Sidekiq.redis { |redis| redis.sadd('sidekiq-notes', [word]) }
   end
 end
@@ -56,11 +58,30 @@ def produce
   $stdin.read
 end
 
+def hold
+  Note.perform_async('fail')
+  Note.set(retry: 0).perform_async('fail')
+  wait_until { Sidekiq::RetrySet.new.size == 1 && Sidekiq::DeadSet.new.size == 1 }
+  Note.perform_async('blocked')
+  wait_until { Sidekiq::Stats.new.enqueued.zero? }
+  Note.perform_async('waiting')
+  Note.set(queue: 'critical').perform_async('critical')
+  Note.perform_in(3600, 'scheduled')
+  puts 'passed: jobs are failed, dead, running, waiting and scheduled'
+  $stdin.read
+  Sidekiq.redis { |redis| redis.rpush('release', 1) }
+  Sidekiq::ScheduledSet.new.each(&:add_to_queue)
+  wait_until { noted?('blocked', 'waiting', 'critical', 'scheduled') }
+  wait_until { Sidekiq::RetrySet.new.size == 1 && Sidekiq::DeadSet.new.size == 1 }
+end
+
 if $PROGRAM_NAME == __FILE__
   $stdout.sync = true
-  server = spawn('sidekiq', '-r', File.expand_path(__FILE__), '-q', 'critical', '-q', 'default', out: :err)
+  # With one thread, jobs wait behind the blocked one.
+  threads = ARGV == ['hold'] ? ['-c', '1'] : []
+  server = spawn('sidekiq', '-r', File.expand_path(__FILE__), '-q', 'critical', '-q', 'default', *threads, out: :err)
   begin
-    ARGV == ['produce'] ? produce : run_flows
+    send(ARGV.fetch(0, 'run_flows'))
   ensure
     Process.kill('TERM', server)
     Process.wait(server)
