@@ -18,7 +18,7 @@ jobs:
         # test/tidy/release.test.ts compares this list with test/support/tiers/table.ts.
         part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
           leases, tracking, edges, balancer, local-reads, power, lost-machine, hosts, shard, liveness, graphs, rules, kpi, soak,
-          isolation, bullmq-failovers, invisible-failovers,
+          isolation, bullmq-failovers, bullmq-beside-cache, invisible-failovers,
           'soak:tls-disk', 'soak:sharded', 'soak:bullmq', blackouts, 'templates:cache', 'templates:durable',
           'soak:saturation', 'soak:throttling', 'soak:loss', jepsen, 'jepsen:disk', 'jepsen:sharded', 'jepsen:sharded-disk']
     runs-on: ubuntu-latest

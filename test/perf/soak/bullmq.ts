@@ -10,6 +10,9 @@
  *
  * `--blackouts N` enables persistence and kills all three nodes simultaneously N times. Clients also increment
  * counters.
+ *
+ * `--beside-cache` protects the queues' keys, and adds a cache that evicts constantly. The primary is killed once a minute, and
+ * one replica restarts with less memory. beside-cache.ts has the additional checks.
  */
 
 import assert from 'node:assert/strict'
@@ -22,6 +25,7 @@ import { Redis } from 'ioredis'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../../support/mesh-processes.ts'
 import { addressOf, range } from '../../system/libraries/flow.ts'
+import { BESIDE_CACHE_FLAGS, BesideCache, SMALLER_MEMORY } from './beside-cache.ts'
 import { ANOMALIES } from './job-ledger.ts'
 import { LoadedFlows, LoadedQueue } from './loaded-queue.ts'
 
@@ -46,6 +50,7 @@ const { values: flags } = parseArgs({
     rate: { type: 'string', default: '60' },
     'primary-kills': { type: 'string', default: '0' },
     blackouts: { type: 'string', default: '0' },
+    'beside-cache': { type: 'boolean', default: false },
     logs: { type: 'boolean', default: false },
   },
 })
@@ -71,6 +76,20 @@ function checkNode({ name, isRunning, server }: MeshMember): void {
   assert.ok(isRunning, `${name} has ended by itself`)
 }
 
+async function killAndRestart(
+  mesh: MeshProcesses,
+  victim: MeshMember,
+  downMs: number,
+  changedFlags: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  checkNode(victim)
+  await victim.kill()
+  log(`${victim.name} is killed, and restarts in ${downMs} ms`)
+  await sleep(downMs)
+  await mesh.restart(victim, changedFlags)
+  await mesh.formed(mesh.members.length, REJOIN_MS)
+}
+
 /** Returns the number of kills. */
 async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   for (let kills = 0; ; kills++) {
@@ -78,14 +97,29 @@ async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
     const primaryKills = Number(flags['primary-kills'])
     if (primaryKills > 0 ? kills === primaryKills : performance.now() >= endMs) return kills
     const victim = primaryKills > 0 ? (await mesh.byRank())[0]! : mesh.at(kills % mesh.members.length)
-    const downMs = DOWN_MS[kills % DOWN_MS.length]!
-    checkNode(victim)
-    await victim.kill()
-    log(`${victim.name} is killed, and restarts in ${downMs} ms`)
-    await sleep(downMs)
-    await mesh.restart(victim)
-    await mesh.formed(mesh.members.length, REJOIN_MS)
+    await killAndRestart(mesh, victim, DOWN_MS[kills % DOWN_MS.length]!)
   }
+}
+
+/** Kills the primary in the middle of each minute. After a third of them, a replica gets less memory for good. */
+async function killEachMinute(mesh: MeshProcesses): Promise<number> {
+  const minutes = Math.ceil(Number(flags.minutes))
+  const beganMs = performance.now()
+  const untilMinute = (minute: number) => sleep(Math.max(0, beganMs + minute * 60_000 - performance.now()))
+  let smallerNode: MeshMember | undefined
+  for (let minute = 0; minute < minutes; minute++) {
+    if (minute === Math.floor(minutes / 3)) {
+      smallerNode = (await mesh.primaryAndReplicas())[1]
+      log(`${smallerNode.name}, a replica, gets less memory`)
+      await killAndRestart(mesh, smallerNode, 0, SMALLER_MEMORY)
+    }
+    await untilMinute(minute + 0.5)
+    const [primary] = await mesh.primaryAndReplicas()
+    const downMs = DOWN_MS[minute % DOWN_MS.length]!
+    await killAndRestart(mesh, primary, downMs, primary === smallerNode ? SMALLER_MEMORY : {})
+    await untilMinute(minute + 1)
+  }
+  return minutes
 }
 
 /** Kills all nodes repeatedly under load, each time waiting until every `progress` counter has advanced. */
@@ -192,10 +226,18 @@ async function report(
   return hasPassed
 }
 
+/** Returns the number of kills. */
+function injectFaults(mesh: MeshProcesses, progress: () => number[]): Promise<number> {
+  if (hasDisks) return killAll(mesh, progress)
+  if (flags['beside-cache']) return killEachMinute(mesh)
+  return killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
+}
+
 async function soak(mesh: MeshProcesses): Promise<void> {
   // In sharded mode, flows across queues are refused and only the default prefix is a key group.
   const isSharded = flags.placement === 'sharded'
   const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
+  const cache = flags['beside-cache'] ? await BesideCache.start(nodesFrom(0), countError) : undefined
   const queues = range(QUEUE_COUNT).map((i) => {
     const prefix = isSharded || i < 2 ? 'bull' : 'shop'
     return new LoadedQueue(
@@ -215,9 +257,7 @@ async function soak(mesh: MeshProcesses): Promise<void> {
     queues.reduce((sum, { ledger }) => sum + ledger.completed.size, 0),
     ...counters.map(({ acknowledgedCount }) => acknowledgedCount),
   ]
-  const kills = hasDisks
-    ? await killAll(mesh, progress)
-    : await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
+  const kills = await injectFaults(mesh, progress)
   clearInterval(producing)
   log('no more jobs are added; the workers finish the rest')
   const deadline = performance.now() + DRAIN_MS
@@ -227,7 +267,9 @@ async function soak(mesh: MeshProcesses): Promise<void> {
   while (flows?.unfinished.length && performance.now() < deadline) await sleep(500)
   mesh.members.forEach(checkNode)
   const client = new Redis(addressOf(mesh.at(0))).on('error', countError)
-  process.exitCode = (await report(queues, flows, client, kills, counters)) ? 0 : 1
+  const verdicts = [await report(queues, flows, client, kills, counters)]
+  if (cache !== undefined) verdicts.push(await cache.report(client, errorCounts))
+  process.exitCode = verdicts.includes(false) ? 1 : 0
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
@@ -242,7 +284,8 @@ const diskFlags = range(3).map((i) => [
   '--auto-aof-rewrite-percentage',
   '10',
 ])
-const mesh = await MeshProcesses.start(3, ['--placement', flags.placement], hasDisks ? diskFlags : [])
+const meshFlags = ['--placement', flags.placement, ...(flags['beside-cache'] ? BESIDE_CACHE_FLAGS : [])]
+const mesh = await MeshProcesses.start(3, meshFlags, hasDisks ? diskFlags : [])
 try {
   await soak(mesh)
 } finally {

@@ -126,6 +126,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       'soak:loss': ['test/perf/soak/false-failovers.ts', '--mode=loss', `--minutes=${sized(1, 20)}`],
       'soak:bullmq': ['test/perf/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
       'bullmq-failovers': ['test/perf/soak/bullmq.ts', '--primary-kills=20'],
+      'bullmq-beside-cache': ['test/perf/soak/bullmq.ts', '--beside-cache', '--minutes=10', '--rate=20'],
       'invisible-failovers': ['test/perf/soak/invisible-failovers.ts', '--kills=50', '--freezes=20'],
       blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
