@@ -4,7 +4,8 @@
  *   ```sh                 commands that must succeed; nodes, subscribers, etc. run until the page ends
  *   ```console            `$ command`, then its expected output; `...` matches any text, or any number of
  *                         lines if it is on a line by itself
- *   ```ts, ```js          a program; each line that prints gives its expected output in a trailing `//` comment
+ *   ```ts, ```js          a program; each line that prints gives its expected output in a trailing `//` comment,
+ *                         and a library's warning is announced by `// warns: TEXT`
  *   ```conf               a file, named in its first line: `# cache.conf`
  *   ```sh 10.0.0.2        runs on the machine (network namespace) with that address
  *   ```sh everywhere      runs on all three machines concurrently
@@ -234,7 +235,13 @@ export class PageRunner {
     writeFileSync(join(this.#directory, command.split(' ').at(-1)!), text)
     const program = new Terminal(host, this.#directory, command)
     assert.equal(await program.exited, 0, `${text}\n${program.output}`)
-    assert.deepEqual(program.output.trimEnd().split('\n').filter(Boolean), expected, text)
+    const lines = program.output.trimEnd().split('\n').filter(Boolean)
+    // Warnings go to stderr, so their position among the other lines varies.
+    const warnings = [...text.matchAll(/\/\/ warns: (.+)$/gm)].map(([, warning]) => warning!)
+    const warned = lines.filter((line) => warnings.includes(line))
+    const printed = lines.filter((line) => !warnings.includes(line))
+    assert.deepEqual(printed, expected, text)
+    assert.deepEqual(warned, warnings, text)
     this.commandsRun++
   }
 
