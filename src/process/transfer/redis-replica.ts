@@ -45,6 +45,11 @@ const ACK_INTERVAL_MS = 1000
 const IDLE_TIMEOUT_MS = 15_000
 const EOF_MARK_BYTES = 40
 const BATCH_COMMANDS = 2000
+/**
+ * Valkey writes the snapshot in the RDB version that its replica can read. Without this it assumes RDB 11, and aborts at the
+ * first hash field with a TTL.
+ */
+const ANNOUNCED_VALKEY_VERSION = '9.0.0'
 /** Commands that modify no keys. */
 const DROPPED = new Set(['multi', 'exec', 'ping', 'replconf', 'publish', 'spublish'])
 /** The source also sends these on expiry, so they do not count as client writes. */
@@ -105,7 +110,7 @@ export class RedisReplica {
       await sleep(RETRY_MS)
       await this.#source.retry(() => this.#findPrimary())
       if (this.#replicationId !== '?' && !this.isLoaded)
-        throw new RestartRequired('the snapshot of the source was truncated')
+        throw new RestartRequired('the snapshot of the source was truncated (its log may tell why)')
     }
   }
 
@@ -171,6 +176,8 @@ export class RedisReplica {
     const requests: Request[] = [
       loginOf(this.#address),
       ['REPLCONF', 'capa', 'eof', 'capa', 'psync2'],
+      // A request of its own, because Redis refuses the option.
+      ['REPLCONF', 'version', ANNOUNCED_VALKEY_VERSION],
       ['PSYNC', this.#replicationId, this.#offset + 1],
     ]
     let line: string | undefined

@@ -26,6 +26,13 @@ import { readValue, skipModuleItems, skipValue } from './read-value.ts'
 
 const HEADER_BYTES = 9
 const FIRST_VERSION_WITH_CHECKSUM = 5
+/** Begins a file that Valkey 9.2 has compressed as a whole. */
+const COMPRESSED_FILE_MAGIC = 'VCS'
+const COMPRESSED_FILE =
+  'the file is compressed as a whole, as with `rdbcompression lz4`: save it again with `rdbcompression yes`'
+const BLESSED_KEY =
+  'a key is protected with BLESS, which the mesh does not support: find such keys with BLESS SCAN, ' +
+  'run BLESS CLEAR on them, and protect them in the mesh with maxmemory-protected-keys'
 
 /** Auxiliary field in our exports that gives the scope of point-in-time consistency: `all-keys` or `per-slot`. */
 export const CONSISTENCY_FIELD = 'hypercache-consistency'
@@ -138,6 +145,7 @@ export class RdbFileReader {
 
   #readHeader(input: RdbReader): RdbRecord {
     const header = input.bytes.toString('latin1', input.take(HEADER_BYTES), input.position)
+    if (header.startsWith(COMPRESSED_FILE_MAGIC)) throw new RdbError('foreign', COMPRESSED_FILE)
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
     if (this.#version === 0)
       throw new RdbError('corrupt', 'this is not an RDB file: it does not begin with REDIS or VALKEY')
@@ -156,6 +164,7 @@ export class RdbFileReader {
     if (type === OPCODE.auxiliary)
       return { kind: 'auxiliary', name: input.buffer().toString('latin1', 0, 64), value: input.buffer() }
     if (type === OPCODE.end) return this.#readEnd(input)
+    if (type === OPCODE.blessed && this.#version < VALKEY_VERSION) throw new RdbError('foreign', BLESSED_KEY)
     if (type === OPCODE.database) this.#database = input.length()
     else if (type === OPCODE.expiryMs) this.#expiryMs = Math.max(1, input.timeMs())
     else if (type === OPCODE.expirySeconds)

@@ -36,7 +36,19 @@ export const RDB = {
   streamWithNacks: 27,
 } as const
 
+/** Types of Redis 8.8 to 8.12 that the mesh cannot store, as named in errors. */
+export const UNSUPPORTED_REDIS_TYPES: Readonly<Record<number, string>> = {
+  28: 'arrays',
+  34: 'sets whose members have a TTL',
+  35: 'sets whose members have a TTL',
+}
+
+/** The same for Valkey 9.2. */
+export const UNSUPPORTED_VALKEY_TYPES: Readonly<Record<number, string>> = { 23: 'path hashes' }
+
 export const OPCODE = {
+  /** Redis 8.12: the next key is protected from eviction by BLESS. */
+  blessed: 241,
   /** Redis only: per-key module metadata. */
   keyMetadata: 243,
   slotSizes: 244,

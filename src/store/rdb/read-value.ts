@@ -9,7 +9,14 @@ import { HASH_ENCODING } from '../hashes/hash.ts'
 import { type PackedFormat, PackedReader } from './packed-encodings.ts'
 import { corrupt, RdbError, type RdbReader, VALKEY_VERSION } from './rdb-bytes.ts'
 import { readStream } from './rdb-streams.ts'
-import { JSON_MODULE_ID, MODULE_ITEM, moduleNameOf, RDB } from './rdb-types.ts'
+import {
+  JSON_MODULE_ID,
+  MODULE_ITEM,
+  moduleNameOf,
+  RDB,
+  UNSUPPORTED_REDIS_TYPES,
+  UNSUPPORTED_VALKEY_TYPES,
+} from './rdb-types.ts'
 
 /** Minimum per-element overhead in the store. */
 const ELEMENT_BYTES = 16
@@ -82,8 +89,16 @@ export function readValue(
   else if (type === RDB.string) {
     begin(out, TYPE_STRING, 0)
     copyString(input, out)
-  } else throw new RdbError('foreign', `the mesh does not support values of the RDB type ${type}`)
+  } else throw unsupportedTypeError(type, version)
   return undefined
+}
+
+function unsupportedTypeError(type: number, version: number): RdbError {
+  const names = version >= VALKEY_VERSION ? UNSUPPORTED_VALKEY_TYPES : UNSUPPORTED_REDIS_TYPES
+  return new RdbError(
+    'foreign',
+    `the mesh does not support ${names[type] ?? `values of the RDB type ${type}`}`,
+  )
 }
 
 /** Skips a value of a common type without decoding its strings. Returns false if the type requires `readValue`. */

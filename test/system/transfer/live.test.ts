@@ -22,6 +22,7 @@ import {
   DEADLINE_MS,
   edgeCaseKeys,
   exportTo,
+  FAR_FUTURE_MS,
   KINDS,
   launch,
   outputOf,
@@ -103,6 +104,49 @@ for (const kind of KINDS) {
     await sendAll(source.client, edgeCaseKeys(kind !== 'redis-7'))
     await waitForOutput(command, /resumes where it stopped/)
     assert.doesNotMatch(await switchAndCompare(t, command, source, kind), /restarts|Compared.*Compared/s)
+  })
+}
+
+const FIELD_WRITES = [
+  `HPEXPIREAT few ${FAR_FUTURE_MS + 1} FIELDS 1 b`,
+  'HPERSIST few FIELDS 1 c',
+  'HINCRBYFLOAT few a 0.5',
+  'HSET few relative 1 brief 1',
+  'HEXPIRE few 100000 NX FIELDS 1 relative',
+]
+/** Redis 7.4 lacks these commands. */
+const NEWER_FIELD_WRITES = [
+  'HSETEX few FNX EX 100000 FIELDS 3 d 4 e 5 f 6',
+  'HSETEX few KEEPTTL FIELDS 1 d 7',
+  'HGETEX few PX 200000000 FIELDS 1 e',
+  'HGETEX few PERSIST FIELDS 1 f',
+]
+
+for (const kind of KINDS) {
+  test(`the TTLs of hash fields arrive from a live ${kind}, in the snapshot and in the stream`, {
+    skip: !hasServer(kind),
+  }, async (t) => {
+    const source = await startReal(t, kind)
+    const assertSameFields = async (): Promise<void> => {
+      const fields = ['a', 'b', 'c', 'd', 'e', 'f', 'relative', 'brief']
+      for (const line of [`HPEXPIRETIME few FIELDS ${fields.length}`, 'HMGET few']) {
+        const request = `${line} ${fields.join(' ')}`
+        assert.equal(await textOf(ours, request), await textOf(source.client, request), request)
+      }
+    }
+    await sendAll(source.client, edgeCaseKeys(true))
+    const command = await follow(t, source)
+    await assertSameFields()
+    const writes = [...FIELD_WRITES, ...(kind === 'redis-7' ? [] : NEWER_FIELD_WRITES)]
+    await sendAll(
+      source.client,
+      [...writes, 'HPEXPIRE few 1 FIELDS 1 brief', 'SET written 1'].map((line) => line.split(' ')),
+    )
+    await until(ours, 'GET written', /1/)
+    await until(ours, 'HEXISTS few brief', /0/)
+    // Before the cutover, which would copy the key if the mesh had refused one of the writes.
+    await assertSameFields()
+    await switchAndCompare(t, command, source, kind)
   })
 }
 
