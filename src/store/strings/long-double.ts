@@ -19,6 +19,10 @@ const MANTISSA_BITS = 64
 /** Exponent of the lowest bit of the smallest subnormal, and the first exponent beyond the largest number. */
 const EXPONENT_MIN = -16445
 const EXPONENT_END = 16384
+export const LONG_DOUBLE_MAX: LongDouble = {
+  mantissa: 2n ** BigInt(MANTISSA_BITS) - 1n,
+  exponent: EXPONENT_END - MANTISSA_BITS,
+}
 /** Decimal orders of magnitude beyond which every number is infinite or zero. */
 const DECIMAL_ORDER_MAX = 4934
 const DECIMAL_ORDER_MIN = -4970
@@ -55,9 +59,29 @@ export function isFiniteLongDouble(x: LongDouble): boolean {
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble | undefined {
   if (!isFiniteLongDouble(a) || !isFiniteLongDouble(b)) return undefined
   const exponent = Math.min(a.exponent, b.exponent)
-  const sum = (a.mantissa << BigInt(a.exponent - exponent)) + (b.mantissa << BigInt(b.exponent - exponent))
-  const rounded = round(sum, exponent, false)
+  const rounded = round(mantissaAt(a, exponent) + mantissaAt(b, exponent), exponent, false)
   return isFiniteLongDouble(rounded) ? rounded : undefined
+}
+
+export function negateLongDouble({ mantissa, exponent }: LongDouble): LongDouble {
+  return { mantissa: -mantissa, exponent }
+}
+
+/** Negative, zero or positive if `a` is below, equal to or above `b`. */
+export function compareLongDoubles(a: LongDouble, b: LongDouble): number {
+  if (!isFiniteLongDouble(a) || !isFiniteLongDouble(b)) return signOfInfinity(a) - signOfInfinity(b)
+  const exponent = Math.min(a.exponent, b.exponent)
+  return Number(mantissaAt(a, exponent) - mantissaAt(b, exponent))
+}
+
+/** 0 for a finite number. */
+function signOfInfinity(x: LongDouble): number {
+  return isFiniteLongDouble(x) ? 0 : Number(x.mantissa)
+}
+
+/** The mantissa that gives the same finite number with an exponent that is not higher. */
+function mantissaAt(x: LongDouble, exponent: number): bigint {
+  return x.mantissa << BigInt(x.exponent - exponent)
 }
 
 /** Formats a finite number like "%.17Lf", without the zeros at the end. */

@@ -38,7 +38,7 @@ const CACHED_TIME_MS = 100
  * The only commands mutated against newer servers. Those servers changed the errors of older commands, while ours match
  * Redis 7.4.
  */
-const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^XDELEX|^XACKDEL/
+const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^INCREX|^XDELEX|^XACKDEL/
 
 /**
  * Set on both servers: encoding limits low enough for short sequences to exceed, and a high `hz`, because redis-server

@@ -291,10 +291,14 @@ export const VALKEY_GRAMMAR: readonly Rule[] = [
   rule('(ZRANK|ZREVRANK) :zset :member [WITHSCORE]'),
 ]
 
+const COUNTER_EXPIRY = '[(EX :ttl|PX :ttlMs|EXAT :at|PXAT :atMs) [ENX]|PERSIST]'
+
 export const REDIS_8_GRAMMAR: readonly Rule[] = [
   ...common,
   rule('SET :str :value (IFEQ|IFNE) :value [GET] [KEEPTTL|EX :ttl]', 4),
   rule('DELEX :str [(IFEQ|IFNE) :value]', 3),
+  rule(`INCREX :str [BYINT :int] [LBOUND :int] [UBOUND :int] [SATURATE] ${COUNTER_EXPIRY}`, 6),
+  rule(`INCREX :str BYFLOAT :float [LBOUND :float] [UBOUND :float] [SATURATE] ${COUNTER_EXPIRY}`, 4),
   rule('BITOP (DIFF|DIFF1|ANDOR|ONE) :str {:str}', 4),
   rule('XADD x1 1-* f :value', 8),
   rule('XGROUP CREATE x1 (g|h) 0 MKSTREAM', 3),

@@ -101,7 +101,7 @@ function incrbyfloat(call: Call): void {
 }
 
 /** Resizes the string at argument 1 to `length` bytes, preserving its expiry, or creates it if `ref` is 0. */
-function createOrResize(call: Call, ref: number, length: number): number {
+export function createOrResize(call: Call, ref: number, length: number): number {
   return ref === 0 ? call.create(1, TYPE_STRING, length) : call.space.resizeValue(ref, length, 0)
 }
 

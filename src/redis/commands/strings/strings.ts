@@ -28,6 +28,7 @@ import {
 } from '../key-specs.ts'
 import { EXPIRY_EX, EXPIRY_PX, readExpiry, readExpiryMode } from '../keys/expiry-arguments.ts'
 import { counterCommands } from './counters.ts'
+import { increxCommands } from './increx.ts'
 import { lcsCommands } from './lcs.ts'
 import { stringRangeCommands } from './string-ranges.ts'
 
@@ -609,6 +610,7 @@ const wholeValueCommands: readonly Command[] = [
 export const stringCommands: readonly Command[] = [
   ...wholeValueCommands,
   ...counterCommands,
+  ...increxCommands,
   ...stringRangeCommands,
   ...lcsCommands,
 ]

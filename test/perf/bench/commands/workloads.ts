@@ -34,6 +34,7 @@ const PIPELINED = [
   'INCRBY counter 5',
   'DECRBY counter 5',
   'INCRBYFLOAT counter 1.1',
+  'INCREX counter UBOUND 1000000000000 EX 1000 ENX',
   'APPEND string suffix',
   'STRLEN string',
   'GETRANGE string 1 -2',
