@@ -191,7 +191,11 @@ export class Dispatch {
     if (this.#node.scripting.long === null) this.#releaseHeld(false)
   }
 
-  readonly #resume: Resume = (session, args) => this.onRequest(session, args)
+  readonly #resume: Resume = (session, args) => {
+    // The request is about to be counted again.
+    if (session.openingRequest === session.requestCount) session.openingRequest++
+    this.onRequest(session, args)
+  }
 
   /** Each held request runs in its own turn. */
   #releaseHeld(maySuspend: boolean): void {

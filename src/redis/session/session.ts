@@ -116,6 +116,10 @@ export class Session {
   replyMode: ReplyMode = 'on'
   /** Requests so far: a command may run again only if no later request has arrived. */
   requestCount = 0
+  /** The `requestCount` of the client's first request after it has connected or sent AUTH or HELLO. */
+  openingRequest = 1
+  /** The opening request was SENTINEL MASTERS, so the client expects the node to be a sentinel (sentinel.ts). */
+  expectsSentinel = false
   /** Offset in `writer` of the current request's reply. */
   replyStart = 0
   isMonitor = false

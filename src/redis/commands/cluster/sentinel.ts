@@ -6,6 +6,10 @@
  *
  * The other nodes are listed as sentinels so that clients learn their addresses. None is listed as a replica, because
  * clients expect replicas to reject writes.
+ *
+ * StackExchange.Redis needs two exceptions. It connects to the same node both as a sentinel and for data, and tells the two apart
+ * by `redis_mode`. Its connections to sentinels do not identify the library, but only they open with SENTINEL MASTERS. Such a
+ * connection gets `redis_mode:sentinel` (server-mode.ts), and a list of replicas (`writeAllNodesAsReplicas`).
  */
 import type { ReplyWriter } from '../../../../resp/index.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
@@ -71,7 +75,7 @@ function writeField(reply: ReplyWriter, field: string, value: string): void {
   reply.bulkText(value)
 }
 
-function flagsOf(role: 'master' | 'sentinel', isDown: boolean): string {
+function flagsOf(role: 'master' | 'sentinel' | 'slave', isDown: boolean): string {
   return isDown ? `s_down,${role},disconnected` : role
 }
 
@@ -90,6 +94,8 @@ function masters(call: Call): void {
   // RedisInsight treats any server that replies with a list as a sentinel.
   if (names.length === 0)
     return call.reply.error('ERR no master name is configured: set sentinel-master-names')
+  const { session } = call
+  if (session.requestCount === session.openingRequest && !session.isHttp) session.expectsSentinel = true
   call.reply.array(names.length)
   for (const name of names) writeMaster(call, name)
 }
@@ -106,7 +112,24 @@ function sentinels(call: Call): void {
 function replicas(call: Call): void {
   if (chooseMaster(call) === undefined)
     call.reply.error('MASTERDOWN this node cannot reach a node that serves: query another sentinel')
+  else if (call.session.expectsSentinel) writeAllNodesAsReplicas(call)
   else call.reply.array(0)
+}
+
+/**
+ * Of the masters that it learns together, StackExchange.Redis uses only one. If it learned of a new master later, it would
+ * alternate between that and the old one, which still accepts writes, and so reorder the application's requests. The list includes
+ * the master, because the client may have taken that from another node's reply.
+ */
+function writeAllNodesAsReplicas(call: Call): void {
+  const { mesh } = call.node
+  const nodes = mesh.nodes().filter((member) => portOf(member, call.session) !== 0)
+  call.reply.array(nodes.length)
+  for (const node of nodes) {
+    // The client may use any of them as its master.
+    mesh.onNamedMaster?.(node.id)
+    writeInstance(call, node, node.id, flagsOf('slave', node.health === 'failed'))
+  }
 }
 
 const COMMON = {
@@ -154,7 +177,7 @@ const subcommands: readonly Command[] = [
     name: 'replicas',
     serve: replicas,
     since: '5.0.0',
-    summary: 'Returns an empty list, because every node accepts writes',
+    summary: 'Returns an empty list, because every node accepts writes. StackExchange.Redis gets all nodes',
   },
   {
     ...COMMON,

@@ -10,7 +10,8 @@ const NO_CLUSTER =
   'ERR This instance has cluster support disabled for StackExchange.Redis: start the nodes with cluster-enabled yes'
 
 /** The value of `redis_mode` in INFO and `mode` in HELLO. */
-export function modeOf({ node }: Call): 'cluster' | 'standalone' {
+export function modeOf({ node, session }: Call): 'cluster' | 'sentinel' | 'standalone' {
+  if (session.expectsSentinel) return 'sentinel'
   return node.config.is('cluster-enabled') ? 'cluster' : 'standalone'
 }
 

@@ -32,12 +32,17 @@ function auth(call: Call): void {
   else if (args.count === 2 && node.users.default.needsNoPassword && node.authenticator === null)
     reply.error(NO_PASSWORD_SET)
   else if (logIn(call)) reply.ok()
-  clearAuthResult(call.session)
+  endLoginRequest(call)
 }
 
 function hello(call: Call): void {
   runHello(call)
-  clearAuthResult(call.session)
+  endLoginRequest(call)
+}
+
+function endLoginRequest({ session }: Call): void {
+  clearAuthResult(session)
+  session.openingRequest = session.requestCount + 1
 }
 
 function runHello(call: Call): void {
@@ -169,6 +174,7 @@ function reset(call: Call): void {
   session.isNoEvict = false
   session.isNodeScope = node.config.text('command-scope') === 'node'
   session.movingEndpoint = undefined
+  session.expectsSentinel = false
   session.traceparent = null
   reply.status('RESET')
 }

@@ -54,3 +54,38 @@ test('the other nodes are listed as sentinels, with a flag if they have failed, 
   )
   for (const word of ['REPLICAS', 'SLAVES']) assert.deepEqual(plain(harness.run(`SENTINEL ${word} x`)), [])
 })
+
+function modeAfter(lines: readonly string[], settings: Record<string, string> = {}): string | undefined {
+  const harness = new Harness(settings, meshOf([member('a')], []))
+  for (const line of lines) harness.run(line)
+  return /redis_mode:(\w+)/.exec(harness.text('INFO server'))?.[1]
+}
+
+test('only a connection that opens with SENTINEL MASTERS is told that the node is a sentinel', () => {
+  const masters = 'SENTINEL MASTERS'
+  assert.equal(modeAfter([masters]), 'sentinel')
+  assert.equal(modeAfter(['AUTH default x', 'HELLO 3', masters, 'PING', masters]), 'sentinel')
+  assert.equal(modeAfter([masters], { 'cluster-enabled': 'yes' }), 'sentinel')
+  for (const first of ['CLIENT ID', 'CONFIG GET databases', 'NO-SUCH-COMMAND'])
+    assert.equal(modeAfter(['HELLO 3', first, masters]), 'standalone', first)
+  assert.equal(modeAfter(['SENTINEL MASTER x']), 'standalone')
+  assert.equal(modeAfter([masters, 'RESET']), 'standalone')
+  assert.equal(modeAfter([masters], { 'sentinel-master-names': '' }), 'standalone')
+})
+
+test('such a connection gets all nodes as replicas, and they learn that they have Sentinel clients', () => {
+  const nodes = [member('a'), member('b'), member('c', { health: 'failed' })]
+  const named = new Set<string>()
+  const harness = new Harness({}, meshOf(nodes, [], { onNamedMaster: (id) => void named.add(id) }))
+  harness.run('SENTINEL MASTERS')
+  const listed = (plain(harness.run('SENTINEL REPLICAS x')) as unknown[]).map(fieldsOf)
+  assert.deepEqual(
+    listed.map(({ flags, ip }) => [ip, flags]),
+    [
+      ['10.0.0.1', 'slave'],
+      ['10.0.0.2', 'slave'],
+      ['10.0.0.3', 's_down,slave,disconnected'],
+    ],
+  )
+  assert.deepEqual(named, new Set(nodes.map(({ id }) => id)))
+})
