@@ -101,14 +101,20 @@ export function userOf(name: string, tokens: readonly string[], context: RuleCon
     if (error !== undefined) return `Error in ACL SETUSER modifier '${rule}': ${error}`
   }
   const { selectors } = user
-  const hasAllAdminCommands = context.commands
-    .inCategory('admin')!
-    .every((command) => selectors.some(({ commands }) => commands[command] === 1))
+  const hasAllAdminCommands = allowAllAdminCommands(selectors, context.commands)
   Object.assign(user, databaseAccessOf(databasesOf(selectors), hasAllAdminCommands))
   for (const selector of selectors) selector.limitTo(user.databases, hasAllAdminCommands)
   const [{ commands, databases, hasAllChannels, hasAllKeys }] = selectors as [Selector]
   user.isUnrestricted = hasAllKeys && hasAllChannels && databases === EVERY_DATABASE && !commands.includes(0)
   return user
+}
+
+function allowAllAdminCommands(selectors: readonly Selector[], names: CommandNames): boolean {
+  // The default user takes this path, so a node does not have to list the category while it starts.
+  if (!selectors[0]!.commands.includes(0)) return true
+  return names
+    .inCategory('admin')!
+    .every((command) => selectors.some(({ commands }) => commands[command] === 1))
 }
 
 /**

@@ -3,6 +3,8 @@
  * advertise the same address, as if behind NAT.
  */
 import { edgeKeyLine } from '../../../src/transport/secret.ts'
+import type { VerbSpec } from '../../../src/transport/verbs.ts'
+import { runUntil } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
 import { BALANCER_POLICIES, LoadBalancer } from './load-balancer.ts'
@@ -125,4 +127,22 @@ export class EdgeNodes {
     ]
     faults[rng.below(faults.length)]!()
   }
+}
+
+/** Sends a request as an attacker who controls the edge node. Returns the reply or the failure. */
+export function forge(
+  mesh: DataMesh,
+  edge: DataNode,
+  to: string,
+  verb: VerbSpec,
+  fields: unknown[],
+  body: Buffer,
+): string {
+  let reply: string | undefined
+  edge.mesh.pool.request(to, verb, fields, body, 2000, (outcome) => {
+    reply = outcome.kind === 'reply' ? outcome.body.toString('latin1') : 'failed'
+  })
+  edge.mesh.wake()
+  runUntil(mesh, 'the reply', () => reply !== undefined)
+  return reply!
 }

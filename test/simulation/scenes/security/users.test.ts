@@ -13,12 +13,11 @@ import type { CommandSpec } from '../../../../src/redis/commands/command-spec.ts
 import { Catalog } from '../../../../src/redis/scripting/catalog.ts'
 import { textOf } from '../../../../src/redis/users/user.ts'
 import { Verbs } from '../../../../src/transport/verb-handlers.ts'
-import { isOpenToEdgeKeys, type VerbSpec, verbs } from '../../../../src/transport/verbs.ts'
+import { isOpenToEdgeKeys, verbs } from '../../../../src/transport/verbs.ts'
 import { connect, createClientFixture } from '../../fixtures/client-fixture.ts'
 import { runUntil, runUntilStable } from '../../harness/data-helpers.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
 import type { DataNode } from '../../harness/data-node.ts'
-import { EdgeNodes } from '../../harness/edge-nodes.ts'
+import { EdgeNodes, forge } from '../../harness/edge-nodes.ts'
 import { giveAclFile } from '../../workloads/catalog-changes.ts'
 
 const NO_COMMAND = /no permissions to run the '|no permission to execute/
@@ -198,24 +197,6 @@ function edgeScenario(rules: string) {
     edge: edges.nodes[0]!,
     primaryId: scenario.mesh.nodes[scenario.primary]!.mesh.settings.id,
   }
-}
-
-/** Sends a request as an attacker who controls the edge node. Returns the reply or the failure. */
-function forge(
-  mesh: DataMesh,
-  edge: DataNode,
-  to: string,
-  verb: VerbSpec,
-  fields: unknown[],
-  body: Buffer,
-): string {
-  let reply: string | undefined
-  edge.mesh.pool.request(to, verb, fields, body, 2000, (outcome) => {
-    reply = outcome.kind === 'reply' ? outcome.body.toString('latin1') : 'failed'
-  })
-  edge.mesh.wake()
-  runUntil(mesh, 'the reply', () => reply !== undefined)
-  return reply!
 }
 
 test("clients of a node with an edge key are limited to that key's user, and the node has no administrator password hash", () => {

@@ -108,7 +108,7 @@ test('MOVE, COPY and CLUSTER GETKEYSINSLOT need the selected database, and COPY 
   ])
     assert.equal(run(request), NO_DATABASE, request)
   run('SELECT 3')
-  assert.equal(run('COPY k c DB 3 DB 0'), NO_DATABASE)
+  assert.equal(run('COPY k c REPLACE DB 3 DB 0'), NO_DATABASE)
   assert.match(run('INFO stats'), /acl_access_denied_db:5\r/)
 })
 

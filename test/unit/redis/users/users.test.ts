@@ -50,6 +50,16 @@ test('ACL LOAD replaces all users, or none if a line is invalid, and ACL SAVE wr
   assert.equal(harness.run('ACL', 'USERS'), '*2\r\n$1\r\nc\r\n$7\r\ndefault\r\n')
 })
 
+test('database rules are read from an ACL file, and written to it', () => {
+  const line = 'user a on nopass ~* resetchannels db=3,5 +@all -@admin (resetchannels resetdbs -@all)\n'
+  const harness = createHarness({ 'redis.conf': 'aclfile users.acl', 'users.acl': line })
+  harness.files.delete('users.acl')
+  assert.equal(harness.run('ACL', 'SAVE'), '+OK\r\n')
+  assert.equal(harness.files.get('users.acl'), line)
+  harness.run('AUTH', 'a', 'x')
+  assert.equal(harness.session.database, 3)
+})
+
 test('an invalid user prevents startup, and the error quotes no rule', () => {
   const errorOf = (text: string) => createHarness({ 'redis.conf': text }).node.state.users.startError
   assert.equal(errorOf('user a on\nuser b hunter2'), 'user 2 of the configuration: Syntax error')

@@ -1,0 +1,4 @@
+import { conformanceWith } from './runner.ts'
+import { cases } from './scripts/acl-databases.ts'
+
+conformanceWith('valkey-9', 'ACL databases', cases)
