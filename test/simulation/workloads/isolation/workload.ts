@@ -40,6 +40,9 @@ const MAXMEMORY_BYTES = 1_440_000
 /** Only a little less, so that the node is synced at once. The fault `resize` has larger differences. */
 const SMALL_MAXMEMORY_BYTES = 1_340_000
 const PADDING_SHARE = 0.15
+/** In one of so many runs with eviction, patterns instead of the lack of a TTL keep the checked keys. They exclude only the padding. */
+const PROTECTION_EVERY = 3
+const PROTECTION = { 'maxmemory-policy': 'allkeys-lru', 'maxmemory-protected-keys': '[^p]* p[^a]*' }
 
 /** After a flush or swap with an unknown outcome, another one would explain whatever the first does later. */
 const DATABASE_PAUSE_MS = 30_000
@@ -72,6 +75,7 @@ export function runIsolation(options: RunOptions, fixed: Partial<Swarm> = {}): I
         ...options.directivesOf?.(number),
         ...(features.includes('eviction') && evictionOf(number === smallNode)),
         ...(isResized && RESIZED_CACHE.directives),
+        ...(features.includes('eviction') && options.seed % PROTECTION_EVERY === 2 && PROTECTION),
       }),
       hasEdgeFaults: faults.includes('edge'),
       onNode: (node) => {
