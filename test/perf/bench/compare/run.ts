@@ -1,13 +1,14 @@
 /**
  * The comparisons at the top of docs/benchmarks.md, which describes their methods.
  *
- *   npm run bench -- --compare [--only throughput,cold-start,failover,scaling-9,scaling-24,scaling-valkey]
+ *   npm run bench -- --compare [--only throughput,cold-start,protected-keys,failover,scaling-9,scaling-24,scaling-valkey]
  *                              [--valkey PATH] [--redis PATH] [--rounds 3] [--seconds 1] [--quick] [--write]
  */
 import { spawnSync } from 'node:child_process'
 import { writeSection } from '../page.ts'
 import { measureColdStart } from './cold-start.ts'
 import { measureFailover } from './failover.ts'
+import { measureProtectedKeys } from './protected-keys.ts'
 import { measureMeshScaling, measureValkeyScaling, SCALING_SIZES } from './scaling.ts'
 import { measureThroughput } from './throughput.ts'
 
@@ -44,6 +45,7 @@ export async function measureComparisons(options: CompareOptions): Promise<void>
       run: () => measureThroughput(valkey, schedule),
     },
     { name: 'cold-start', isPublished: true, run: () => measureColdStart(schedule) },
+    { name: 'protected-keys', isPublished: true, run: () => measureProtectedKeys(schedule) },
     {
       name: 'failover',
       isPublished: true,
