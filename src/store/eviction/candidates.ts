@@ -127,6 +127,16 @@ export class Candidates {
     return Math.ceil(this.eligibleCountIn(slot) / KEYS_PER_PART_MAX)
   }
 
+  /**
+   * All jobs of a queue share a slot, so one cache entry there would make a part of a million protected keys. Such a slot is read in
+   * smaller parts, which makes its few eligible keys less likely to be sampled. Only an eviction that has used up its visits without
+   * finding a candidate reads whole parts.
+   */
+  #partCountMinOf(slot: number): number {
+    if (this.#visitedCount >= VISITS_PER_EVICTION_MAX) return 1
+    return Math.ceil(this.#space.index.countOf(slot) / VISITS_PER_EVICTION_MAX)
+  }
+
   /** The best candidate that is still valid, or 0. */
   #takeFromPool(): number {
     const pool = this.#pool
@@ -158,7 +168,8 @@ export class Candidates {
       if (slots[i] === -1) return false
     }
     for (let i = 0; i < PARTS_PER_ROUND; i++) {
-      const partCount = this.#partCountOf(slots[i]!)
+      let partCount = this.#partCountOf(slots[i]!)
+      if (this.#space.protectedKeys !== null) partCount = Math.max(partCount, this.#partCountMinOf(slots[i]!))
       const part = (this.#random32() >>> 1) % partCount
       this.#space.index.eachInPart(slots[i]!, part, partCount, this.#addSample)
       if (this.#visitedCount >= VISITS_PER_EVICTION_MAX) break

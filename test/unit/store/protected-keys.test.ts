@@ -104,6 +104,30 @@ for (const [where, prefix, readsMax] of [
     assert.ok(readsPerEviction < readsMax, `${readsPerEviction} reads`)
   })
 
+test('no eviction reads a whole queue for one cache entry in its slot, unless nothing else is left', () => {
+  const jobCount = 50_000
+  const { evictAll, eviction, fill, set, space } = createFixture('allkeys-lru')
+  eviction.protect(new GlobSet(['{job}:*']))
+  fill('{job}:', jobCount)
+  fill('page:', 100)
+  set('{job}-page')
+  let reads = 0
+  const protectedKeys = space.protectedKeys!
+  const has = protectedKeys.has.bind(protectedKeys)
+  // A mock would record millions of calls.
+  protectedKeys.has = (ref) => {
+    reads++
+    return has(ref)
+  }
+  for (let i = 0; i < 50; i++) {
+    reads = 0
+    assert.ok(eviction.evictFor(null, 1) > 0)
+    assert.ok(reads < jobCount / 2, `${reads} reads`)
+  }
+  evictAll()
+  assert.equal(space.keyCount[0], jobCount)
+})
+
 test('a write is refused without any search once only protected keys are left', (t) => {
   const { eviction, fill, space } = createFixture('allkeys-lru')
   eviction.protect(JOBS)
