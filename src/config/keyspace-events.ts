@@ -61,3 +61,16 @@ export function formatKeyspaceEvents(bits: number): string {
   }
   return letters
 }
+
+const NOTIFICATION_CHANNEL = /^__key(?:space|event)@(\d+)__:/
+
+/** Also true for `__keyevent@x__:del`, which names no database but reaches the subscribers of `__keyevent@*__:del`. */
+export function resemblesNotification(channel: string): boolean {
+  return channel.startsWith('__keyspace@') || channel.startsWith('__keyevent@')
+}
+
+/** The database whose notifications a channel carries, or that a pattern names literally. Undefined for any other channel. */
+export function notifiedDatabaseOf(channel: string): number | undefined {
+  const digits = NOTIFICATION_CHANNEL.exec(channel)?.[1]
+  return digits === undefined ? undefined : Number(digits)
+}

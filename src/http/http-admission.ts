@@ -47,6 +47,11 @@ const REPLAY_PROBLEMS = {
 }
 const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknownError(node))
 const CROSS_ORIGIN = problem(403, 'FORBIDDEN', 'cross-origin requests are not allowed')
+const CONFINED = problem(
+  403,
+  'FORBIDDEN',
+  'NOPERM this request covers all databases, and this user is confined to some of them',
+)
 const NO_FETCH_METADATA = problem(
   403,
   'FORBIDDEN',
@@ -209,7 +214,9 @@ export function checkRouteAccess(
   const needed = route.access as Access
   const refusal = checkAccess(requester, needed)
   if (refusal !== undefined) return refusal
-  const { keysCommand } = route
+  const { isForAnyUser, keysCommand, spansDatabases } = route
+  if (isForAnyUser) return undefined
+  if (spansDatabases && requester.user.isConfined) return CONFINED
   const command = keysCommand ?? COMMANDS[needed]
   if (users.may(requester.user, command, keysCommand !== undefined)) return undefined
   const keys = keysCommand === undefined ? '' : ' on all keys'

@@ -15,7 +15,8 @@ export type Json = Readonly<Record<string, unknown>>
 
 export interface ItemRequest {
   readonly key: Buffer
-  readonly database: number
+  /** Defaults to the user's home database. */
+  readonly database: number | undefined
   /** Defaults to the node's configured level. */
   readonly level: Level | undefined
 }
@@ -117,16 +118,14 @@ function rejectUnknownFields(names: readonly string[], known: readonly string[])
 }
 
 /** If `query` is given, its key is already decoded to one character per byte. */
-function readCommon(
-  json: Json,
-  query?: ReadonlyMap<string, string>,
-): { key: Buffer; database: number; level: Level | undefined } | Problem {
+function readCommon(json: Json, query?: ReadonlyMap<string, string>): ItemRequest | Problem {
   const isRaw = query !== undefined && json.key_encoding === undefined
   const key = isRaw && query.has('key') ? Buffer.from(query.get('key')!, 'latin1') : readBytes(json, 'key')
   if (isProblem(key)) return key
-  const database = readCount(json, 'database')
+  const database = json.database === undefined ? undefined : readCount(json, 'database')
   if (isProblem(database)) return database
-  if (database > DATABASE_MAX) return badRequest(`database must be at most ${DATABASE_MAX}`)
+  if (database !== undefined && database > DATABASE_MAX)
+    return badRequest(`database must be at most ${DATABASE_MAX}`)
   const { consistency } = json
   if (consistency === undefined) return { key, database, level: undefined }
   if (!LEVELS.some((level) => level === consistency))

@@ -4,7 +4,6 @@
  * Each request is translated into Redis commands at the requested consistency level.
  */
 import { Buffer } from 'node:buffer'
-import { isSelectable } from '../redis/commands/connection/connection.ts'
 import type { InProcessRequest } from './in-process-client.ts'
 import {
   type GetRequest,
@@ -16,8 +15,9 @@ import {
   readSet,
   type SetRequest,
 } from './item-json.ts'
-import { badRequest, isProblem, outcomeUnknown, type Problem, problem } from './problem.ts'
+import { isProblem, outcomeUnknown, type Problem, problem } from './problem.ts'
 import { messagePackTypeOf } from './protocol/negotiation.ts'
+import { databaseOfRequest } from './request-database.ts'
 import {
   errorResponse,
   type HttpContext,
@@ -32,25 +32,21 @@ interface ItemCall<Request = ItemRequest> {
   readonly context: HttpContext
   readonly head: HttpHead
   readonly request: Request
+  readonly database: number
   readonly done: (result: Json | Problem) => void
 }
 
-const set = handler(({ body }) => readSet(jsonOf(body)), setItem)
-const get = handler(({ query }) => readGet(query), getItem)
-const remove = handler(({ query }) => readRemove(query), removeItem)
+const set = handler('set', ({ body }) => readSet(jsonOf(body)), setItem)
+const get = handler('get', ({ query }) => readGet(query), getItem)
+const remove = handler('del', ({ query }) => readRemove(query), removeItem)
 
 export const ITEM_ROUTES: readonly Route[] = [
-  { method: 'POST', path: '/internal/set', access: 'write', keysCommand: 'set', precheck, serve: set },
-  { method: 'GET', path: '/internal/get', access: 'read', keysCommand: 'get', precheck, serve: get },
-  { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', precheck, serve: remove },
+  { method: 'POST', path: '/internal/set', access: 'write', precheck, ...set },
+  { method: 'GET', path: '/internal/get', access: 'read', precheck, ...get },
+  { method: 'DELETE', path: '/internal/del', access: 'write', precheck, ...remove },
 ]
 const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
 const DISABLED = problem(403, 'FORBIDDEN', 'this route is disabled: start this node with --http-items yes')
-const NO_SELECT = problem(
-  403,
-  'FORBIDDEN',
-  "NOPERM this request needs permission to run the 'select' command",
-)
 const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
 /** Maps the prefix of an error reply to an HTTP status and a machine-readable code. */
 const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = new Map([
@@ -64,7 +60,6 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
   ['WRONGTYPE', [409, 'WRONG_TYPE']],
 ])
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
-const NO_DATABASE = badRequest('ERR DB index is out of range')
 
 function precheck({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
   if (!node.state.config.is('http-items')) return DISABLED
@@ -72,21 +67,25 @@ function precheck({ node }: HttpContext, { headers, method }: HttpHead): Problem
 }
 
 function handler<Request extends ItemRequest>(
+  keysCommand: string,
   parse: (http: HttpRequest) => Request | Problem,
   run: (call: ItemCall<Request>) => void,
-): Route['serve'] {
-  return (context, http, respond) => {
+): Pick<Route, 'keysCommand' | 'serve'> {
+  const serve: Route['serve'] = (context, http, respond) => {
     const done: ItemCall['done'] = (result) =>
       respond(isProblem(result) ? errorResponse(result) : { status: 200, json: result })
     const request = parse(http)
     if (isProblem(request)) return done(request)
-    const { config, users } = context.node.state
-    // As in the REST API, a database other than 0 requires permission to run SELECT.
-    if (request.database !== 0 && !users.may(http.requester!.user, 'select')) return done(NO_SELECT)
-    // If SELECT failed, the commands would run in database 0.
-    if (!isSelectable(request.database, config)) return done(NO_DATABASE)
-    run({ context, head: http.head, request, done })
+    const database = databaseOfRequest(
+      context.node.state,
+      http.requester!.user,
+      keysCommand,
+      request.database,
+    )
+    if (isProblem(database)) return done(database)
+    run({ context, head: http.head, request, database, done })
   }
+  return { keysCommand, serve }
 }
 
 function setItem(call: ItemCall<SetRequest>): void {
@@ -123,11 +122,11 @@ function removeItem(call: ItemCall): void {
 
 /** Runs the commands at the request's consistency level, and responds with the first error or the converted last reply. */
 function runCommands(
-  { context, head, request, done }: ItemCall,
+  { context, head, request, database, done }: ItemCall,
   commands: readonly InProcessRequest[],
   convert: (reply: unknown) => Json | Problem,
 ): void {
-  const { database, level } = request
+  const { level } = request
   const traceparent = head.headers.get('traceparent')
   const setup: InProcessRequest[] = []
   if (level !== undefined) setup.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])

@@ -131,6 +131,10 @@ export interface Route {
   readonly access: Access | 'public' | 'page'
   /** For routes that read or change keys: the command that the ACL user must be allowed to run on all keys. */
   readonly keysCommand?: string
+  /** The response tells of the keys in all databases, so a confined user is refused. */
+  readonly spansDatabases?: boolean
+  /** The response tells only of the requester, so its ACL user needs no permission. */
+  readonly isForAnyUser?: boolean
   /** A further check before the body is read. */
   readonly precheck?: (context: HttpContext, head: HttpHead) => Problem | undefined
   /** Calls `respond` once. */

@@ -81,7 +81,7 @@ const drain = operation('POST', '/cluster/drain', 'admin', {
   summary: 'Drains a node: it redirects its clients, hands over its keys and stops, as on SIGTERM',
   input: TARGET,
   output: DEPARTURE,
-  run: (context, target, done, head) =>
+  run: (context, target, done, { head }) =>
     depart(context, { ...target, verb: 'drain', from: head.remoteAddress }, done),
 })
 
@@ -89,7 +89,7 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
   summary: 'A node hands over its keys and leaves, but keeps running',
   input: TARGET,
   output: DEPARTURE,
-  run: (context, target, done, head) => {
+  run: (context, target, done, { head }) => {
     if (context.mesh === undefined) return done(NO_MESH)
     depart(context, { ...target, verb: 'leave', from: head.remoteAddress }, done)
   },

@@ -16,20 +16,32 @@ import {
   MEMBERS,
   NODE_NAME,
   OVERVIEW,
+  type Overview,
   perNodeResults,
   TOP,
 } from '../../node/management/reports.ts'
 import { count, flag, listOf, number, object, orNull, text } from '../../node/management/schema.ts'
 import { SCRUB_STATUS } from '../../node/management/scrub-reports.ts'
 import { historyOf, topOf } from '../../node/management/usage.ts'
+import { revalidated } from '../http-admission.ts'
 import { encodeBytes } from '../json-bytes.ts'
+import { isProblem } from '../problem.ts'
+import { databaseOfRequest } from '../request-database.ts'
+import type { HttpContext, Requester } from '../route.ts'
 import { HAS_LEFT } from './admin-routes.ts'
 import { type DescribedRoute, operation } from './operation.ts'
+
+/** The misses name key prefixes of all databases. The user is looked up again, because a stream outlives changes of its rules. */
+function visiblePartOf(overview: Overview, { node }: HttpContext, requester: Requester): Overview {
+  const maySeeAll = revalidated(requester, node.state)?.user.isConfined === false
+  return maySeeAll ? overview : { ...overview, cacheMisses: [] }
+}
 
 const overview = operation('GET', '/cluster/overview', 'read', {
   summary: 'The state and stats of all nodes, and the last events',
   output: OVERVIEW,
-  run: ({ overviews }, _input, done) => overviews.next(done),
+  run: (context, _input, done, { requester }) =>
+    context.overviews.next((overview) => done(visiblePartOf(overview, context, requester!))),
 })
 
 const events: DescribedRoute = {
@@ -39,8 +51,15 @@ const events: DescribedRoute = {
   summary: 'The overview each second, as server-sent events',
   mediaType: 'text/event-stream',
   output: text('Events named overview. Their data is the JSON of GET /cluster/overview.'),
-  serve: ({ overviews }, _request, respond) =>
-    respond({ status: 200, events: (stream) => overviews.watch((json) => stream.send(json, 'overview')) }),
+  serve: (context, { requester }, respond) =>
+    respond({
+      status: 200,
+      events: (stream) =>
+        context.overviews.watch((json, overview) => {
+          const visible = visiblePartOf(overview, context, requester!)
+          stream.send(visible === overview ? json : JSON.stringify(visible), 'overview')
+        }),
+    }),
 }
 
 const history = operation('GET', '/cluster/history', 'read', {
@@ -56,6 +75,7 @@ const history = operation('GET', '/cluster/history', 'read', {
 /** Requires write access because, as with SCAN, the read token may not list key names. */
 const top = operation('GET', '/cluster/top', 'write', {
   keysCommand: 'scan',
+  spansDatabases: true,
   summary: 'The hot keys, the largest keys and streams, and the memory of each prefix',
   output: TOP,
   needsData: true,
@@ -134,10 +154,12 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
     output: KEY_OWNERS,
     keysCommand: 'exists',
     needsData: true,
-    run: ({ management }, input, done) => {
+    run: ({ management, node }, input, done, { requester }) => {
+      const database = databaseOfRequest(node.state, requester!.user, 'exists', input.database)
+      if (isProblem(database)) return done(database)
       const bytes = Buffer.from(input.key, 'latin1')
       const { encoding: keyEncoding, text: key } = encodeBytes(bytes)
-      lookUpOwners(management, bytes, input.database ?? 0, (found) => done({ key, keyEncoding, ...found }))
+      lookUpOwners(management, bytes, database, (found) => done({ key, keyEncoding, ...found }))
     },
   }),
 )
@@ -159,6 +181,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
 /** Reveals key names, so it requires the same access as `top`. */
 const scrub = operation('GET', '/cluster/scrub', 'write', {
   keysCommand: 'scan',
+  spansDatabases: true,
   summary: 'The progress and the result of the latest deep repair on each node',
   output: perNodeResults(SCRUB_STATUS),
   needsData: true,

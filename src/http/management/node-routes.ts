@@ -20,6 +20,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Json } from '../item-json.ts'
 import { encodeBytes } from '../json-bytes.ts'
+import { selectableDatabases } from '../request-database.ts'
 import { requiredAccess } from '../rest/command-batch.ts'
 import { unknownNode } from './admin-routes.ts'
 import { LEVEL_MAX, MerkleTree, nodeCount } from './merkle-tree.ts'
@@ -152,6 +153,7 @@ const tombstones = operation('GET', '/dist/tombstones', 'read', {
 })
 
 const merkle = operation('GET', '/internal/merkle', 'read', {
+  spansDatabases: true,
   summary: 'One level of the Merkle tree of this node',
   input: object(
     {},
@@ -190,6 +192,7 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
 /** Requires write access because, as with SCAN, the read token may not list key names. */
 const keys = operation('GET', '/internal/keys', 'write', {
   keysCommand: 'scan',
+  spansDatabases: true,
   summary: 'A page of the keys that this node stores, replicas included',
   input: KEY_QUERY,
   output: KEY_PAGE,
@@ -216,4 +219,20 @@ const commands = operation('GET', '/internal/commands', 'read', {
     }),
 })
 
-export const NODE_ROUTES: readonly DescribedRoute[] = [metrics, hints, tombstones, merkle, keys, commands]
+const databases = operation('GET', '/internal/databases', 'read', {
+  isForAnyUser: true,
+  summary: 'The databases that the requester may use',
+  output: object({ databases: listOf(count(), 'In ascending order. The first is the default.') }),
+  run: ({ node }, _input, done, { requester }) =>
+    done({ databases: selectableDatabases(node.state, requester!.user) }),
+})
+
+export const NODE_ROUTES: readonly DescribedRoute[] = [
+  metrics,
+  hints,
+  tombstones,
+  merkle,
+  keys,
+  commands,
+  databases,
+]

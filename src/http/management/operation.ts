@@ -5,14 +5,7 @@
 import { closed, mismatchOf, type Schema } from '../../node/management/schema.ts'
 import type { Json } from '../item-json.ts'
 import { BUSY, badRequest, isProblem, type Problem } from '../problem.ts'
-import {
-  errorResponse,
-  type HttpContext,
-  type HttpHead,
-  type HttpRequest,
-  jsonOf,
-  type Route,
-} from '../route.ts'
+import { errorResponse, type HttpContext, type HttpRequest, jsonOf, type Route } from '../route.ts'
 
 /** A route's OpenAPI description. */
 export interface Description<Input = unknown, Output = unknown> {
@@ -30,19 +23,20 @@ export interface Description<Input = unknown, Output = unknown> {
 
 export interface DescribedRoute extends Route, Description {}
 
-interface OperationSpec<Input, Output> extends Description<Input, Output> {
+interface OperationSpec<Input, Output>
+  extends Description<Input, Output>,
+    Pick<Route, 'keysCommand' | 'spansDatabases' | 'isForAnyUser'> {
   /**
    * The route needs keys or peer replies, which are unavailable during a long script (`pause`). Defaults to true for
    * POST.
    */
   readonly needsData?: boolean
-  readonly keysCommand?: string
   /** Calls `done` once. */
   readonly run: (
     context: HttpContext,
     input: Input,
     done: (outcome: NoInfer<Output> | Problem) => void,
-    head: HttpHead,
+    request: HttpRequest,
   ) => void
 }
 
@@ -67,7 +61,7 @@ export function operation<Input, Output extends Json>(
     if (needsData && context.node.state.pause.isOn) return respond(errorResponse(BUSY))
     const done = (json: Output | Problem): void =>
       respond(isProblem(json) ? errorResponse(json) : { status, json })
-    run(context, given as Input, done, request.head)
+    run(context, given as Input, done, request)
   }
   return { ...spec, method, path, access, input, statuses: [status], serve }
 }

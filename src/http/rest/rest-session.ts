@@ -17,6 +17,7 @@ import { ANY_PROOF, isSyncToken, NO_SYNC_TOKEN } from '../../redis/session/sync-
 import { parseTraceparent } from '../../runtime/tracing/traceparent.ts'
 import type { InProcessConnection, ReplyListener } from '../in-process-client.ts'
 import { messagePackTypeOf } from '../protocol/negotiation.ts'
+import { defaultDatabaseOf } from '../request-database.ts'
 import type { Handler, HttpContext, HttpHead, HttpResponse, Requester, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import {
@@ -91,9 +92,11 @@ export class RestSession implements ReplyListener, ReplyHolder {
 
   route(head: HttpHead, requester: Requester): HttpResponse | Handler {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
-    const request = requestOf(head, requester, this.#hasReplyCache() ? 'one' : 'quorum')
+    const { state } = this.#context.node
+    const defaultLevel = this.#hasReplyCache() ? 'one' : 'quorum'
+    const request = requestOf(head, requester, defaultLevel, defaultDatabaseOf(state, requester.user))
     if (typeof request === 'string') return rejection(request, head)
-    const { config, users } = this.#context.node.state
+    const { config, users } = state
     if (request.database !== 0 && !isSelectable(request.database, config))
       return rejection('ERR DB index is out of range', head)
     if (request.database !== requester.user.homeDatabase) {
@@ -199,7 +202,12 @@ export class RestSession implements ReplyListener, ReplyHolder {
 }
 
 /** Returns an error reply if the headers are wrong. */
-function requestOf(head: HttpHead, requester: Requester, defaultLevel: Level): RestRequest | string {
+function requestOf(
+  head: HttpHead,
+  requester: Requester,
+  defaultLevel: Level,
+  defaultDatabase: number,
+): RestRequest | string {
   const { headers } = head
   const endpoint = ENDPOINTS.get(head.path) ?? COMMAND_IN_PATH
   const isBase64 = headers.get('upstash-encoding')?.toLowerCase() === 'base64'
@@ -210,7 +218,7 @@ function requestOf(head: HttpHead, requester: Requester, defaultLevel: Level): R
   if ((headers.get(ARGUMENT_ENCODING) ?? 'base64').toLowerCase() !== 'base64')
     return 'ERR Argument-Encoding must be base64'
   if (!/^\d{1,9}$/.test(headers.get('database') ?? '0')) return 'ERR Database must be a number, as in SELECT'
-  const database = Number(headers.get('database') ?? requester.user.homeDatabase)
+  const database = Number(headers.get('database') ?? defaultDatabase)
   if (format === 'json')
     return { head, requester, endpoint, format: isBase64 ? 'base64' : 'json', level, database }
   if (format !== 'resp2') return 'ERR Upstash-Response-Format must be json or resp2'

@@ -70,6 +70,7 @@ export class MeshObservers implements OtherNodes {
       monotonicMs: deps.clock.monotonicMs,
       roundTripMs: () => pool.context.slowestRoundTripMs,
       gatewayId,
+      userOf: (peerId) => deps.forwardProtocol.userOf(peerId),
       wake,
     })
     handlers.bind('node-command', (from, frame) => this.#onCommand(from, frame))

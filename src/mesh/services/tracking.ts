@@ -12,14 +12,14 @@
  *
  * A subscriber cannot know which keys the scripts of its clients read. The primary reports those too, in order with the changes.
  *
- *   reply   { u32 number of the subscriber's client that wrote, or 0; plus IS_READ if it read | u32 length | name }*
+ *   reply   { u32 number of the subscriber's client that wrote, or 0; plus IS_READ if it read | u8 database | u32 length | name }*
  */
 
 import { disconnect } from '../../redis/session/logins.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
 import type { Session } from '../../redis/session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../../redis/session/tracking.ts'
-import { mayReadKey } from '../../redis/users/user.ts'
+import { mayReadKey, maySeeDatabase } from '../../redis/users/user.ts'
 import type { MeshClock } from '../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import {
@@ -72,6 +72,8 @@ interface Subscription {
 }
 
 const IS_READ = 2 ** 31
+/** The bytes in front of each name. */
+const RECORD_HEADER_BYTES = 9
 export const FEED_BYTES_MAX = 2 ** 20
 /** An idle long poll gets an empty reply after this time, so a timeout means that the primary is unresponsive. */
 const HOLD_MS = 3000
@@ -103,22 +105,24 @@ export class MeshTracking implements TrackingPeers {
     handlers.bind('invalidate', (from, frame) => this.#onInvalidate(from, frame))
   }
 
-  onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
+  onChanged(database: number, key: Buffer, start: number, end: number, writer: Session | null): void {
     const { pool, forwardProtocol, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
       if (feed.hasGap) continue
-      const isRestricted = !pool.isTrusted(peerId)
-      if (isRestricted && !mayReadKey(forwardProtocol.userOf(peerId), key.subarray(start, end))) continue
+      if (!pool.isTrusted(peerId)) {
+        const user = forwardProtocol.userOf(peerId)
+        if (!maySeeDatabase(user, database) || !mayReadKey(user, key.subarray(start, end))) continue
+      }
       const isWriterThere = writer?.isForwarded && writer.connection.remoteAddress === peerId
-      append(feed, isWriterThere ? writer.clientNumber : 0, key, start, end)
+      append(feed, isWriterThere ? writer.clientNumber : 0, database, key, start, end)
     }
     wake()
   }
 
-  /** Without a feed, the first reply of the next subscription is a gap. */
+  /** Without a feed, the first reply of the next subscription is a gap. Reads are tracked by name, so any database will do. */
   onScriptRead({ clientNumber, connection }: Session, key: Buffer, start: number, end: number): void {
     const feed = this.#feeds.get(connection.remoteAddress)
-    if (feed !== undefined) append(feed, IS_READ + clientNumber, key, start, end)
+    if (feed !== undefined) append(feed, IS_READ + clientNumber, 0, key, start, end)
     this.#deps.wake()
   }
 
@@ -340,12 +344,13 @@ export class MeshTracking implements TrackingPeers {
     while (!input.isAtEnd) {
       const head = input.u32()
       const number = head % IS_READ
+      const database = input.u8()
       input.sized()
       const name = input.bytes.toString('latin1', input.start, input.stop)
       const newestId = newestIdOfClient(number, clients.latestId)
       if (head >= IS_READ) this.#onScriptRead(newestId, name)
       // An older client with that number must not miss a write because of NOLOOP.
-      else this.#tracking.onChanged(name, (number !== 0 && clients.get(newestId)) || null, true)
+      else this.#tracking.onChanged(database, name, (number !== 0 && clients.get(newestId)) || null, true)
     }
   }
 
@@ -358,10 +363,11 @@ export class MeshTracking implements TrackingPeers {
   }
 }
 
-function append(feed: Feed, head: number, key: Buffer, start: number, end: number): void {
-  feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
+function append(feed: Feed, head: number, database: number, key: Buffer, start: number, end: number): void {
+  feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - RECORD_HEADER_BYTES
   if (feed.hasGap) return
   feed.names.u32(head)
+  feed.names.u8(database)
   feed.names.sized(key, start, end)
 }
 

@@ -11,7 +11,11 @@ import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_STATS } fr
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
 import { SCRUB_RUN_ID, SCRUB_STATUS } from './scrub-reports.ts'
 
-export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
+export const DATABASE = between(
+  0,
+  DATABASE_COUNT - 1,
+  'As in SELECT. Default: the lowest one that the user may use.',
+)
 const EMPTY = object({})
 export const HANDOVER_SECONDS = 600
 export const HANDOVER_TIMEOUT = between(1, 86_400, `The handover timeout. Default: ${HANDOVER_SECONDS}.`)

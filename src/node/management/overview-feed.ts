@@ -12,10 +12,12 @@ const COOLDOWN_MS = 100
 const WATCH_INTERVAL_MS = 1000
 
 type Listener = (overview: Overview, reports: Replies<'report'>) => void
+/** All watchers share the text of the overview. */
+type Watcher = (json: string, overview: Overview) => void
 
 export class OverviewFeed {
   readonly #management: Management
-  readonly #watchers = new Set<(json: string) => void>()
+  readonly #watchers = new Set<Watcher>()
   #waiting: Listener[] = []
   /** True during a collection and the cooldown after it. */
   #isBusy = false
@@ -32,9 +34,10 @@ export class OverviewFeed {
   }
 
   /** Sends an overview immediately and then every second, until the returned function is called. */
-  watch(send: (json: string) => void): () => void {
+  watch(send: Watcher): () => void {
     this.#watchers.add(send)
-    if (this.#isWatched) this.next((overview) => this.#watchers.has(send) && send(JSON.stringify(overview)))
+    if (this.#isWatched)
+      this.next((overview) => this.#watchers.has(send) && send(JSON.stringify(overview), overview))
     else this.#notifyWatchers()
     return () => void this.#watchers.delete(send)
   }
@@ -44,7 +47,7 @@ export class OverviewFeed {
     if (!this.#isWatched) return
     this.next((overview) => {
       const json = JSON.stringify(overview)
-      for (const send of this.#watchers) send(json)
+      for (const send of this.#watchers) send(json, overview)
       this.#management.clock.after(WATCH_INTERVAL_MS, () => this.#notifyWatchers())
     })
   }

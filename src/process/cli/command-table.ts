@@ -159,7 +159,7 @@ function addInspectionCommands(add: AddCommand): void {
   overHttp(add('top', 'Show hot keys, large keys and memory by prefix')).option('--watch', 'Keep sampling')
   overHttp(add('explain', "Show a key's owners and their versions"))
     .argument('<KEY>')
-    .option('--database <NUMBER>', 'Database of the key (default: 0)')
+    .option('--database <NUMBER>', 'Database of the key (default: the lowest one allowed)')
   overHttp(add('doctor', 'Diagnose problems and suggest fixes')).option(
     '--before-start',
     'Check whether a node could start on this machine',

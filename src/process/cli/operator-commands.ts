@@ -81,8 +81,10 @@ async function top({ api, flags }: Invocation): Promise<Result> {
 }
 
 async function explain({ api, flags, operand }: Invocation): Promise<Result> {
-  const database = flags.get('database') ?? String(parseRedisUrl(flags.get('url'))?.database ?? 0)
-  const query = new URLSearchParams({ key: operand, database })
+  const database = flags.get('database') ?? parseRedisUrl(flags.get('url'))?.database
+  const query = new URLSearchParams({ key: operand })
+  // Otherwise the node uses the user's home database.
+  if (database) query.set('database', String(database))
   const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
   return { json, text: ownersText(json), isOk: json.isConsistent }
 }

@@ -111,6 +111,7 @@ export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
       (needsSameLogin && !acceptsOldCredentials(old, user)) ||
       !mayStayConnected(node, session, user)
     session.user = mustDisconnect ? denyAllUser(old.name) : user
+    if (user !== old) node.tracking.onUserChanged(session)
     // The login is complete only now. Later changes move no client, whose keys would seem to vanish between two commands.
     if (!wasKnown && node.users.isKnown && !session.isHttp)
       session.database = databaseAfterLogin(node, session, session.user)

@@ -12,13 +12,13 @@
  * in flight, and consumes the tracking entry. The invalidation follows the reply, so the client drops a value that was
  * in fact current. It reads k again, which creates a new entry.
  *
- * As in Redis, keys are tracked by name across all databases.
+ * As in Redis, keys are tracked by name across all databases. A confined user is not told of changes in the databases of others.
  */
 
 import { Args, longReplyBytesMin } from '../../../resp/index.ts'
 import { QueueMap } from '../../runtime/scheduling/queue-map.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { mayReadKey } from '../users/user.ts'
+import { mayReadKey, maySeeDatabase } from '../users/user.ts'
 import type { Channels } from './channels.ts'
 import type { Clients } from './clients.ts'
 import { MEMORY_SHARES } from './memory-budget.ts'
@@ -28,7 +28,7 @@ import { type Session, Tracker } from './session.ts'
 /** The interface from tracking to the other nodes. */
 export interface TrackingPeers {
   /** Reports a change to a key whose primary is this node. */
-  onChanged(key: Buffer, start: number, end: number, writer: Session | null): void
+  onChanged(database: number, key: Buffer, start: number, end: number, writer: Session | null): void
   /** Reports a key that a script has read for a tracking client of another node. */
   onScriptRead(client: Session, key: Buffer, start: number, end: number): void
   /** Reports that an unknown set of keys has changed. */
@@ -47,7 +47,7 @@ export interface TrackingPeers {
 export interface ReplyCaches {
   /** Called after a read that the coordinator wants to cache has written its reply, starting at `replyStart`. */
   onFill(session: Session, spec: RoutedCommand, args: Args, replyStart: number): void
-  onChanged(key: Buffer, start: number, end: number, fields: ChangedFields | null): void
+  onChanged(database: number, key: Buffer, start: number, end: number, fields: ChangedFields | null): void
   onGap(): void
   onUsersChanged(): void
   /** The nodes that may have cached this node's replies. */
@@ -63,6 +63,9 @@ export interface ChangedFields {
 
 /** Key names, or null for all keys. */
 export type Invalidation = readonly string[] | null
+
+/** Who has changed a key, indexed by logical database. Null stands for anyone, and a hole for no change in that database. */
+type Writers = (Session | null)[]
 
 /** A client with more unread invalidation bytes than this is disconnected, which makes it drop its cache. */
 export const UNREAD_BYTES_MAX = 32 * 2 ** 20
@@ -95,11 +98,11 @@ export class Tracking {
   #hasSubscribers = false
   #isCached = false
   /**
-   * Invalidations queued until the end of the current batch of requests. Broadcasts also record each key's writer, for
-   * NOLOOP.
+   * Invalidations queued until the end of the current batch of requests. Broadcasts also record each key's writers, for
+   * NOLOOP and for confined users.
    */
   readonly #pending = new Map<Session, Invalidation[]>()
-  readonly #broadcasts = new Map<string, Map<string, Session | null>>()
+  readonly #broadcasts = new Map<string, Map<string, Writers>>()
   /** Long lists of names in RESP, so that all their receivers share the bytes. */
   readonly #encodedNames = new WeakMap<readonly string[], Buffer>()
   #invalidatesAll = false
@@ -179,7 +182,7 @@ export class Tracking {
 
   #evictExcess(): void {
     while (this.#bytes > this.bytesMax || (this.#keysMax > 0 && this.keys.size > this.#keysMax))
-      this.#invalidate(this.keys.nextToEvict(), null, false)
+      this.#invalidate(this.keys.nextToEvict(), null, null, false)
   }
 
   /**
@@ -190,7 +193,7 @@ export class Tracking {
     const known = this.keys.get(name)
     const isReader = known === session.id || (typeof known === 'object' && known.has(session.id))
     if (!isReader || session.tracker!.skipsOwn) return
-    if (typeof known === 'number' || known.size === 1) return this.#invalidate(name, null, false)
+    if (typeof known === 'number' || known.size === 1) return this.#invalidate(name, null, null, false)
     known.delete(session.id)
     this.readerCount--
     this.#bytes -= READER_BYTES
@@ -218,24 +221,27 @@ export class Tracking {
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
     const writer = isByClient ? this.writer : null
-    if (this.#isCached)
-      this.caches!.onChanged(key, start, end, this.#changedFields.first === 0 ? null : this.#changedFields)
-    if (this.#hasSubscribers) this.peers!.onChanged(key, start, end, writer)
-    if (this.sessions.size > 0) this.onChanged(key.toString('latin1', start, end), writer, false)
+    const database = this.#space.logicalDatabase(entries.databaseOf(ref))
+    const fields = this.#changedFields.first === 0 ? null : this.#changedFields
+    if (this.#isCached) this.caches!.onChanged(database, key, start, end, fields)
+    if (this.#hasSubscribers) this.peers!.onChanged(database, key, start, end, writer)
+    if (this.sessions.size > 0) this.onChanged(database, key.toString('latin1', start, end), writer, false)
   }
 
-  onChanged(name: string, writer: Session | null, isRemote: boolean): void {
+  onChanged(database: number, name: string, writer: Session | null, isRemote: boolean): void {
     if (this.#invalidatesAll) return
-    this.#invalidate(name, writer, isRemote)
+    this.#invalidate(name, database, writer, isRemote)
     for (const length of this.#prefixLengths.keys()) {
       const prefix = name.slice(0, length)
       if (length > name.length || !this.prefixes.has(prefix)) continue
-      const names = this.#broadcasts.get(prefix) ?? new Map<string, Session | null>()
-      this.#broadcasts.set(
-        prefix,
-        names.set(name, names.has(name) && names.get(name) !== writer ? null : writer),
-      )
+      const writers = this.#broadcasts.getOrInsertComputed(prefix, () => new Map()).getOrInsert(name, [])
+      writers[database] = database in writers && writers[database] !== writer ? null : writer
     }
+  }
+
+  /** The client may have cached keys of a database whose changes it is no longer told of. */
+  onUserChanged(session: Session): void {
+    if (session.tracker !== null && session.user.isConfined) this.#queue(session, null)
   }
 
   /** Called when an unknown set of keys has changed, as in a flush. */
@@ -297,9 +303,9 @@ export class Tracking {
 
   /**
    * With NOLOOP, the writer gets no message. A remote notification may arrive after the writer's next read, so in that
-   * case its tracking entry is kept.
+   * case its tracking entry is kept. `database` is where the key has changed, or null if all readers must drop it anyway.
    */
-  #invalidate(name: string, writer: Session | null, isRemote: boolean): void {
+  #invalidate(name: string, database: number | null, writer: Session | null, isRemote: boolean): void {
     const known = this.keys.get(name)
     if (known === undefined) return
     const ids = typeof known === 'object' ? [...known] : [known]
@@ -310,7 +316,8 @@ export class Tracking {
     for (const id of ids) {
       const session = this.#clients.get(id)
       if (!session?.tracker || session.tracker.prefixes.size > 0) continue
-      if (session !== writer || !session.tracker.skipsOwn) this.#queue(session, names)
+      if (database !== null && !maySeeDatabase(session.user, database)) this.onRead(session, name)
+      else if (session !== writer || !session.tracker.skipsOwn) this.#queue(session, names)
       else if (isRemote) this.onRead(session, name)
     }
   }
@@ -320,11 +327,8 @@ export class Tracking {
       const writers = this.#broadcasts.get(prefix)!
       const all = [...writers.keys()].sort()
       for (const session of this.prefixes.get(prefix) ?? []) {
-        const { tracker, user } = session
-        let names = tracker!.skipsOwn ? all.filter((name) => writers.get(name) !== session) : all
-        // Filter by ACL, unlike Redis 7, which sends every key name to every user.
-        if (!user.isUnrestricted)
-          names = names.filter((name) => mayReadKey(user, Buffer.from(name, 'latin1')))
+        const wantsAll = session.user.isUnrestricted && !session.tracker!.skipsOwn
+        const names = wantsAll ? all : all.filter((name) => isBroadcastTo(session, name, writers.get(name)!))
         if (names.length > 0) this.#queue(session, names.length === all.length ? all : names)
       }
     }
@@ -394,4 +398,12 @@ export class Tracking {
     if (count === 0) this.#prefixLengths.delete(length)
     else this.#prefixLengths.set(length, count)
   }
+}
+
+/** Applies NOLOOP, and also the ACL. Redis 7 sends every key name to every user. */
+function isBroadcastTo(session: Session, name: string, writers: Writers): boolean {
+  const { tracker, user } = session
+  const isNews = (writer: Session | null, database: number): boolean =>
+    maySeeDatabase(user, database) && (writer !== session || !tracker!.skipsOwn)
+  return writers.some(isNews) && (user.isUnrestricted || mayReadKey(user, Buffer.from(name, 'latin1')))
 }

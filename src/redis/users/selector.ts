@@ -3,7 +3,14 @@
  * plus one for each parenthesized rule. Rule syntax and errors match Redis 7.
  */
 import { matchesGlob } from '../../config/glob.ts'
-import { ALL_DATABASES_RULE, type DatabaseRule, EVERY_DATABASE, parseDatabaseRule } from './database-rule.ts'
+import { notifiedDatabaseOf, resemblesNotification } from '../../config/keyspace-events.ts'
+import {
+  ALL_DATABASES_RULE,
+  type DatabaseRule,
+  EVERY_DATABASE,
+  includesDatabase,
+  parseDatabaseRule,
+} from './database-rule.ts'
 
 /** The view of the command table that ACL rules need. Commands are identified by number. */
 export interface CommandNames {
@@ -121,11 +128,20 @@ export class Selector {
 
   /** A PSUBSCRIBE pattern must literally equal one of the allowed patterns. */
   allowsChannel(bytes: Buffer, start: number, end: number, isPattern: boolean): boolean {
+    if (this.isConfined && this.#isForeignChannel(bytes.toString('latin1', start, end), isPattern))
+      return false
     if (this.hasAllChannels) return true
     if (isPattern) return this.#channels.has(bytes.toString('latin1', start, end))
     for (const pattern of this.#channels.values())
       if (matchesGlob(pattern, 0, pattern.length, bytes, start, end, false)) return true
     return false
+  }
+
+  /** With such a channel, the user could forge the notifications of another database, or wait in vain for them. */
+  #isForeignChannel(name: string, isPattern: boolean): boolean {
+    const database = notifiedDatabaseOf(name)
+    if (database === undefined) return !isPattern && resemblesNotification(name)
+    return !includesDatabase(this.databases, database)
   }
 
   /** Returns the error, if there is one. */

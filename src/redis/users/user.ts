@@ -3,6 +3,7 @@
  * text form is used for storage, replication and ACL LIST.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
+import { notifiedDatabaseOf } from '../../config/keyspace-events.ts'
 import { EVERY_DATABASE, includesDatabase, lowestDatabase } from './database-rule.ts'
 import { type CommandNames, READS, Selector, SYNTAX } from './selector.ts'
 
@@ -223,14 +224,17 @@ export function isPasswordless({ isOn, needsNoPassword }: User): boolean {
   return isOn && needsNoPassword
 }
 
-/** True if the user may run this command. With `onAllKeys`, the same selector must also allow all keys. */
-export function mayRun(user: User, command: number, onAllKeys = false): boolean {
+/** True if the user may run this command. The same selector must also allow all keys if `onAllKeys` is set, and any given `database`. */
+export function mayRun(user: User, command: number, onAllKeys = false, database?: number): boolean {
   if (user.isUnrestricted) return true
   const isAllowed = user.selectors.some(
     (selector) =>
-      selector.commands[command] === 1 && !selector.withholds(command) && (selector.hasAllKeys || !onAllKeys),
+      selector.commands[command] === 1 &&
+      !selector.withholds(command) &&
+      (selector.hasAllKeys || !onAllKeys) &&
+      (database === undefined || includesDatabase(selector.databases, database)),
   )
-  return isAllowed && (user.bound === null || mayRun(user.bound, command, onAllKeys))
+  return isAllowed && (user.bound === null || mayRun(user.bound, command, onAllKeys, database))
 }
 
 export function mayAccessChannel(user: User, channel: string, isPattern: boolean): boolean {
@@ -240,6 +244,17 @@ export function mayAccessChannel(user: User, channel: string, isPattern: boolean
     selector.allowsChannel(bytes, 0, bytes.length, isPattern),
   )
   return isAllowed && (user.bound === null || mayAccessChannel(user.bound, channel, isPattern))
+}
+
+/** Whether the user may learn what happens to the keys of a logical database, through tracking or notifications. */
+export function maySeeDatabase(user: User, database: number): boolean {
+  return !user.isConfined || user.mayUseDatabase(database)
+}
+
+/** Channels are shared by all users, but the name of a notification channel may contain a key. */
+export function maySeeChannel(user: User, channel: string): boolean {
+  const database = user.isConfined ? notifiedDatabaseOf(channel) : undefined
+  return database === undefined || user.mayUseDatabase(database)
 }
 
 export function mayReadKey(user: User, key: Uint8Array): boolean {

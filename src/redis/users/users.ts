@@ -151,8 +151,8 @@ export class Users {
     return this.#commands.inCategory('admin')!.some((command) => mayRun(user, command))
   }
 
-  may(user: User, command: string, onAllKeys = false): boolean {
-    return mayRun(user, this.#commands.named(command)![0]!, onAllKeys)
+  may(user: User, command: string, onAllKeys = false, database?: number): boolean {
+    return mayRun(user, this.#commands.named(command)![0]!, onAllKeys, database)
   }
 
   /**

@@ -25,6 +25,15 @@ let historyIndex = 0
 let commands = []
 let database = 0
 
+export function onDatabases(databases) {
+  if (!databases.includes(database)) select(databases[0])
+}
+
+function select(number) {
+  database = number
+  setText(byId('prompt'), `Command in database ${database}`)
+}
+
 export async function onShown() {
   if (commands.length === 0) ({ commands } = await request('internal/commands'))
   commands.sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -86,8 +95,7 @@ async function execute(args) {
   if (name !== 'SELECT' || args.length !== 2) return runAll(database, [args])
   // REST is stateless, so SELECT is emulated by sending the database with each request.
   await run(args[1], 'PING')
-  database = Number(args[1])
-  setText(byId('prompt'), `Command in database ${database}`)
+  select(Number(args[1]))
   return [new Status('OK')]
 }
 

@@ -35,6 +35,14 @@ export function onOverview({ opsPerSecond }) {
   isBusy = opsPerSecond > BUSY_OPS_PER_SECOND
 }
 
+export function onDatabases(databases) {
+  const select = byId('database')
+  const chosen = Number(select.value)
+  select.replaceChildren(...databases.map((database) => make('option', {}, `${database}`)))
+  if (databases.includes(chosen)) select.value = chosen
+  else if (search !== undefined) find()
+}
+
 export function onShown() {
   if (search === undefined) find()
 }

@@ -2,7 +2,7 @@
  * Entry point of the web page. Switches between views and manages the connection, which is live, waiting for sign-in,
  * or reconnecting.
  */
-import { followOverviews, hasToken, keepToken } from './api.js'
+import { followOverviews, hasToken, keepToken, request } from './api.js'
 import * as consoleView from './console.js'
 import { byId, make, onSubmit, setText } from './dom.js'
 import { hostnameOf, sentence, time } from './format.js'
@@ -124,6 +124,14 @@ function showLost(error) {
   byId('mesh').classList.add('stale')
 }
 
+/** The views must know the user's databases before they send their first command. */
+async function follow(controller) {
+  const { databases } = await request('internal/databases')
+  if (connection !== controller) return
+  if (databases.length > 0) for (const view of Object.values(VIEWS)) view.onDatabases?.(databases)
+  await followOverviews(controller, showLive)
+}
+
 async function connect() {
   clearTimeout(retry)
   connection?.abort()
@@ -131,7 +139,7 @@ async function connect() {
   connection = controller
   // A hidden tab should cost the mesh nothing, and a browser has only six connections to a host for all its tabs.
   if (document.hidden) return showConnection('', 'Paused', 'paused')
-  const error = await followOverviews(controller, showLive).catch((error) => error)
+  const error = await follow(controller).catch((error) => error)
   if (connection !== controller) return
   if (error?.status === 401) return showSignIn()
   if (error?.status === 403 && hasToken()) return showWithoutOverview(error)

@@ -16,8 +16,14 @@ const COLUMNS = {
   Client: ({ address, name }) => readable(`${address} ${name}`),
 }
 
+let homeDatabase = 0
+
+export function onDatabases(databases) {
+  homeDatabase = databases[0]
+}
+
 export async function refresh() {
-  const entries = await run(0, 'SLOWLOG', 'GET', ENTRIES)
+  const entries = await run(homeDatabase, 'SLOWLOG', 'GET', ENTRIES)
   const rows = entries.map(([id, seconds, us, words, address, name]) => ({
     id: `${id}`,
     seconds,

@@ -12,6 +12,7 @@
 import { matchesGlob } from '../../../config/glob.ts'
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Kind } from '../../../redis/session/session.ts'
+import { maySeeChannel, type User } from '../../../redis/users/user.ts'
 import type { Clock } from '../../../runtime/scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../../store/byte-writer.ts'
 import type { CallbackOf } from '../../../transport/link-ports.ts'
@@ -32,6 +33,8 @@ export interface SubscriberCountsDeps {
   roundTripMs(): number
   /** On an edge node, returns the data node that passes on the counts of the other edge nodes. */
   gatewayId(): string | undefined
+  /** The user that a peer is limited to by its edge key. */
+  userOf(peerId: string): User
   wake(): void
 }
 
@@ -265,9 +268,11 @@ export class SubscriberCounts {
 
   #send(peer: LinkedNode): void {
     const frame = this.#frame
+    const user = this.#deps.userOf(peer.id)
     for (const key of peer.changed) {
       if (frame.length >= FRAME_BYTES) break
       peer.changed.delete(key)
+      if (!maySeeChannel(user, key.slice(1))) continue
       frame.sizedText(key)
       frame.u32(this.#countFor(peer, key))
     }

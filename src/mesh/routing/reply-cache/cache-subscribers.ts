@@ -15,6 +15,7 @@ import { commandTableOf } from '../../../redis/commands/command-table.ts'
 import type { NodeState } from '../../../redis/session/node-state.ts'
 import type { Session } from '../../../redis/session/session.ts'
 import type { ChangedFields, ReplyCaches } from '../../../redis/session/tracking.ts'
+import { maySeeDatabase, TRUSTED, type User } from '../../../redis/users/user.ts'
 import { ByteWriter } from '../../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../../store/entry.ts'
 import type { Eviction } from '../../../store/eviction/eviction.ts'
@@ -51,6 +52,8 @@ const NAME_BYTES = 32
 
 export interface Subscriber {
   readonly peerId: string
+  /** Restricted only if the node has an edge key. Set by each fill, since a change of the users invalidates all keys. */
+  user: User
   id: number
   /** The number of the last batch that was sent or skipped. */
   sequence: number
@@ -119,6 +122,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     if (!isCacheableRead(spec, args) || writer.bytes[replyStart] === ERROR_PREFIX) return
     if (writer.length - replyStart > REPLY_BYTES_MAX) return
     const subscriber = this.#subscribe(connection.remoteAddress)
+    subscriber.user = session.user
     const keyCount = keyCountOf(spec, args)
     for (let at = 1; at <= keyCount; at++) {
       subscriber.mayHaveKeys = true
@@ -196,6 +200,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     for (const [database, key, commandNumber] of samples) {
       const command = commandTableOf(call).byNumber[commandNumber]?.fullName
       if (command === undefined || database >= DATABASE_COUNT) continue
+      if (!maySeeDatabase(subscriber.user, database)) continue
       if (!this.isTracking(subscriber.peerId, Buffer.from(key, 'latin1'))) continue
       node.hotKeys.addSample({ database, key, keyBytes: key.length, command }, reads / samples.length)
     }
@@ -207,6 +212,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     space.touchesAccess = true
     while (names.next()) {
       const { bytes, database, end, start } = names
+      if (!maySeeDatabase(subscriber.user, database)) continue
       const ref = this.keys.has(subscriber, bytes, start, end) ? this.#peek(database, bytes, start, end) : 0
       if (ref !== 0) space.touch(ref)
     }
@@ -214,8 +220,8 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
 
   // Invalidations
 
-  onChanged(key: Buffer, start: number, end: number, fields: ChangedFields | null): void {
-    this.keys.onChanged(key, start, end, fields)
+  onChanged(database: number, key: Buffer, start: number, end: number, fields: ChangedFields | null): void {
+    this.keys.onChanged(database, key, start, end, fields)
   }
 
   onGap(): void {
@@ -362,6 +368,7 @@ export class CacheSubscribers implements ReplyCaches, FramePreamble {
     this.#setHooks(true)
     return {
       peerId,
+      user: TRUSTED,
       // 0 is reserved for NO_SUBSCRIPTION.
       id: this.#deps.node.ports.secret32() >>> 0 || 1,
       sequence: 0,

@@ -8,6 +8,7 @@
  */
 import type { Args } from '../../../../resp/index.ts'
 import type { ChangedFields } from '../../../redis/session/tracking.ts'
+import { maySeeDatabase, type User } from '../../../redis/users/user.ts'
 import { QueueMap } from '../../../runtime/scheduling/queue-map.ts'
 import { type HashSecret, hashOf } from '../../../store/index/hash-slot.ts'
 import { ALL_FIELDS, allFieldsHashOf, fieldHashOf, ONE_FIELD, type Scope, WHOLE_KEY } from './scopes.ts'
@@ -19,6 +20,8 @@ const READER_BYTES = 8
 export interface KeyReader {
   /** A reader that has ended stays in a record until that record changes. */
   readonly hasEnded: boolean
+  /** A confined user is not told when a key of the same name changes in the database of another. */
+  readonly user: User
 }
 
 export interface Invalidation {
@@ -78,17 +81,21 @@ export class TrackedKeys<Reader extends KeyReader> {
   }
 
   /** Records of single fields outlive a change of the whole key. That costs at most one needless invalidation each. */
-  onChanged(bytes: Buffer, start: number, end: number, fields: ChangedFields | null): void {
+  onChanged(database: number, bytes: Buffer, start: number, end: number, fields: ChangedFields | null): void {
     if (this.count === 0) return
     const hash = hashOf(this.#secret, bytes, start, end)
-    this.#invalidateAt(hash)
-    if (fields === null) this.#invalidateAt(allFieldsHashOf(hash))
-    else if (this.#byHash.get(allFieldsHashOf(hash)) !== undefined) this.onFieldsChanged(hash, fields)
+    this.#invalidateAt(database, hash)
+    if (fields === null) this.#invalidateAt(database, allFieldsHashOf(hash))
+    else if (this.#byHash.get(allFieldsHashOf(hash)) !== undefined)
+      this.onFieldsChanged(database, hash, fields)
   }
 
-  onFieldsChanged(keyHash: number, { args, first, step }: ChangedFields): void {
+  onFieldsChanged(database: number, keyHash: number, { args, first, step }: ChangedFields): void {
     for (let at = first; at < args.count; at += step)
-      this.#invalidateAt(fieldHashOf(this.#secret, keyHash, args.bytes, args.starts[at]!, args.ends[at]!))
+      this.#invalidateAt(
+        database,
+        fieldHashOf(this.#secret, keyHash, args.bytes, args.starts[at]!, args.ends[at]!),
+      )
   }
 
   /** The readers would miss later changes, so they must drop the key. */
@@ -123,9 +130,15 @@ export class TrackedKeys<Reader extends KeyReader> {
     while (this.bytes > this.limits.bytesMax) this.evict(this.#byHash.get(this.#byHash.nextToEvict())!)
   }
 
-  #invalidateAt(hash: number): void {
+  #invalidateAt(database: number, hash: number): void {
     const key = this.#byHash.get(hash)
-    if (key !== undefined) this.#invalidate(key)
+    if (key === undefined) return
+    this.remove(key)
+    for (const reader of key.readers) {
+      if (reader.hasEnded) continue
+      if (maySeeDatabase(reader.user, database)) this.#onInvalidated(reader, key)
+      else this.#add(reader, hash, key.name, key.scope, key.field)
+    }
   }
 
   #invalidate(key: TrackedKey<Reader>): void {

@@ -102,7 +102,9 @@ export function logIn({ args, mayBlock, node, nowMs, reply, spec, session }: Cal
   }
   session.database = database
   session.isAuthenticated = true
+  if (session.user === user) return true
   session.user = user
+  node.tracking.onUserChanged(session)
   return true
 }
 

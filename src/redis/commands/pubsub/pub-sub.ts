@@ -4,6 +4,7 @@
  * subscriber counts on other nodes, so counting needs no round trip.
  */
 import type { Kind } from '../../session/session.ts'
+import { maySeeChannel } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import { type Command, FAST, LOADING, MAY_REPLICATE, NOSCRIPT, PUBSUB, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
@@ -149,11 +150,10 @@ function listActive(call: Call, kind: Kind): void {
     reply.error(subcommandSyntaxError('PUBSUB', args.text(1)))
     return
   }
-  const names = call.node.channels.active(
-    kind,
-    args.count === 3 ? args.copy(2) : undefined,
-    hasMeshScope(call),
-  )
+  const { user } = call.session.caller ?? call.session
+  const names = call.node.channels
+    .active(kind, args.count === 3 ? args.copy(2) : undefined, hasMeshScope(call))
+    .filter((name) => maySeeChannel(user, name.toString('latin1')))
   reply.array(names.length)
   for (const name of names) reply.bulkBuffer(name)
 }
@@ -169,12 +169,13 @@ function activeShardChannels(call: Call): void {
 function countListeners(call: Call, kind: Kind): void {
   const { args, reply } = call
   const { channels } = call.node
+  const { user } = call.session.caller ?? call.session
   reply.array((args.count - 2) * 2)
   for (let i = 2; i < args.count; i++) {
     reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
     const name = args.text(i)
     const remoteCount = hasMeshScope(call) ? channels.remote.countOf(kind, name) : 0
-    reply.integer(channels.listenerCount(kind, name) + remoteCount)
+    reply.integer(maySeeChannel(user, name) ? channels.listenerCount(kind, name) + remoteCount : 0)
   }
 }
 

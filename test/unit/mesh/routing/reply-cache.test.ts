@@ -13,6 +13,7 @@ import { ReplyTable } from '../../../../src/mesh/routing/reply-cache/reply-table
 import { Subscription } from '../../../../src/mesh/routing/reply-cache/subscription.ts'
 import { TrackedKeys } from '../../../../src/mesh/routing/reply-cache/tracked-keys.ts'
 import { ANY_PROOF } from '../../../../src/redis/session/sync-tokens.ts'
+import { TRUSTED, type User } from '../../../../src/redis/users/user.ts'
 import { instantOf } from '../../../../src/runtime/scheduling/instant.ts'
 import { hashOf } from '../../../../src/store/index/hash-slot.ts'
 import { type Callback, EMPTY_BODY, PeerReply } from '../../../../src/transport/link-ports.ts'
@@ -68,11 +69,16 @@ function createTable(bytesMax = 2 ** 20) {
 
 function createTrackedKeys(bytesMax = 2 ** 20) {
   const sent: string[] = []
-  const keys = new TrackedKeys<{ id: string; hasEnded: boolean }>(SECRET, ({ id }, { name }) =>
+  const keys = new TrackedKeys<{ id: string; hasEnded: boolean; user: User }>(SECRET, ({ id }, { name }) =>
     sent.push(`${id} ${name}`),
   )
   keys.limits.bytesMax = bytesMax
-  return { keys, sent, a: { id: 'a', hasEnded: false }, b: { id: 'b', hasEnded: false } }
+  return {
+    keys,
+    sent,
+    a: { id: 'a', hasEnded: false, user: TRUSTED },
+    b: { id: 'b', hasEnded: false, user: TRUSTED },
+  }
 }
 
 function findCollision(): [string, string] {
@@ -163,15 +169,16 @@ test("keys with the same hash never get each other's replies or invalidations", 
   const { a, b, keys, sent } = createTrackedKeys()
   keys.add(a, ...spanOf(first))
   keys.add(b, ...spanOf(second))
-  keys.onChanged(...spanOf(first), null)
+  keys.onChanged(0, ...spanOf(first), null)
   assert.deepEqual(sent, [`a ${first}`, `b ${second}`])
 })
 
 test('a tracked key is invalidated once for each reader', () => {
   const { a, b, keys, sent } = createTrackedKeys()
-  for (const reader of [a, b, a, { id: 'ended', hasEnded: true }]) keys.add(reader, ...spanOf('k'))
-  keys.onChanged(...spanOf('k'), null)
-  keys.onChanged(...spanOf('k'), null)
+  for (const reader of [a, b, a, { id: 'ended', hasEnded: true, user: TRUSTED }])
+    keys.add(reader, ...spanOf('k'))
+  keys.onChanged(0, ...spanOf('k'), null)
+  keys.onChanged(0, ...spanOf('k'), null)
   assert.deepEqual([sent, keys.bytes], [['a k', 'b k'], 0])
 })
 

@@ -26,7 +26,7 @@ test('the table of tracked keys does not grow while keys are read and invalidate
   tracking.setKeysMax(3)
   for (const key of KEYS) tracking.onRead(session, key)
   assertKeepsNothing(() => {
-    tracking.onChanged('b', null, false)
+    tracking.onChanged(0, 'b', null, false)
     tracking.onRead(session, 'b')
   })
   tracking.onRead(session, 'e')
