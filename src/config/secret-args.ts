@@ -51,12 +51,14 @@ export function redactArgs(argv: readonly string[]): readonly string[] | undefin
   return args
 }
 
-/** Redacts the passwords that the CLI accepts in the style of redis-cli: with -a or --pass, or in a URL. */
+/** Redacts the passwords that the CLI accepts in the style of redis-cli, with -a, --pass or a URL, and the signature of a URL. */
 function redactClientPassword(arg: string, previous: string | undefined): string {
   if (previous === '-a' || previous === '--pass') return HIDDEN
   return arg
     .replace(/^(-a|--pass=).+/s, `$1${HIDDEN}`)
     .replace(/^((?:-u|--url=)?(?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`)
+    .replace(/^(https?:\/\/)[^/?]*@/i, `$1${HIDDEN}@`)
+    .replace(/^(https?:[^?]*\?).+/is, `$1${HIDDEN}`)
 }
 
 function isSecret({ directive }: Flag): boolean {

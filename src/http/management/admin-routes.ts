@@ -95,6 +95,9 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
   },
 })
 
+const STALE_EXPORT_ADVICE =
+  ' Forgetting cannot be undone. Before it, hypercache export --stale FILE can save the copy of a surviving node.'
+
 const forget = operation('POST', '/cluster/forget', 'admin', {
   summary: 'The whole mesh stops waiting for a node that will not return',
   input: object({ node: text('Name or id.') }, { dryRun: flag('Only report what may be lost.') }),
@@ -114,7 +117,7 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
         ? ''
         : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and you will have to discard those of one side.`
       const risk = missingNodes.some(isNamed)
-        ? loss + partitionWarning
+        ? loss + partitionWarning + STALE_EXPORT_ADVICE
         : `No key depends on ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
       else management.forgetEverywhere(id, () => done({ message: `The mesh continues without ${name}.` }))

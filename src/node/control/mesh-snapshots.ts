@@ -11,6 +11,8 @@
  * From then on the snapshot does not depend on the role of this node. It survives a leadership transfer, a placement
  * switch and rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the
  * node or its link.
+ *
+ * `openOwnCopy` skips both conditions, for the survivor of a quorum loss.
  */
 
 import type { MeshReplication } from '../../mesh/replication/mesh-replication.ts'
@@ -49,8 +51,9 @@ interface LocalSnapshot {
 const OPEN_DEADLINE_MS = 5000
 /** A read may have to encode a very large value. */
 const READ_DEADLINE_MS = 30_000
-const NO_PRIMARY = 'a slot has no primary that is serving: run hypercache status'
-const NO_QUORUM = 'the primary cannot confirm that a quorum has its writes: run hypercache status'
+const ADVICE = "run hypercache status. After a quorum loss, hypercache export --stale saves a survivor's copy"
+const NO_PRIMARY = `a slot has no primary that is serving: ${ADVICE}`
+const NO_QUORUM = `the primary cannot confirm that a quorum has its writes: ${ADVICE}`
 const NO_PERMISSION = 'NOPERM the user of the edge key must be allowed to run SYNC and to access all keys'
 
 export class MeshSnapshots implements SnapshotSource {
@@ -83,6 +86,26 @@ export class MeshSnapshots implements SnapshotSource {
         done(typeof local === 'string' ? local : snapshots.localReader(local.id, local.slots)),
       )
     })
+  }
+
+  openOwnCopy(done: (reader: SnapshotReader | string) => void): void {
+    const { node, snapshots } = this.#deps
+    node.pause.run('data', () => {
+      const refusal = this.#ownCopyRefusal()
+      if (refusal === undefined) snapshots.openOwnCopy(done)
+      else done(refusal)
+    })
+  }
+
+  /** A file without some slots would look like a backup, and a copy that a sync is overwriting has values that never existed. */
+  #ownCopyRefusal(): string | undefined {
+    const { replication } = this.#deps
+    let wholeCount = 0
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (replication.replicaView.isReadable(slot)) wholeCount++
+    if (wholeCount === SLOT_COUNT) return undefined
+    if (wholeCount === 0)
+      return 'NOCOPY this node has no complete copy, because it stores no keys or its sync has not finished: export from another node'
+    return `NOCOPY this node has a complete copy of only ${wholeCount} of the ${SLOT_COUNT} slots: a sharded mesh can be exported without a quorum only from a node that stores them all`
   }
 
   #openRemote(peerId: string, wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {

@@ -6,10 +6,12 @@
  * so the file reflects a single point in time. The next chunk is only requested when the client has drained enough
  * output, so this node buffers a few megabytes at most. The EOF marker and checksum come last, so a failed export never
  * produces a valid file.
+ *
+ * A stale export reads only this node's own copy, so it works without a quorum. The file says so.
  */
 
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { CONSISTENCY_FIELD, RdbFileWriter } from '../../store/rdb/rdb-file.ts'
+import { CONSISTENCY_FIELD, type Consistency, RdbFileWriter } from '../../store/rdb/rdb-file.ts'
 import type { SnapshotReader, SnapshotSource } from './snapshots.ts'
 
 export interface ExportClient {
@@ -34,18 +36,25 @@ const DRAIN_POLL_MS = 5
 const OPEN_ATTEMPTS_MAX = 150
 const OPEN_RETRY_MS = 200
 
+/** Whether a snapshot was refused for a reason that a failover does not remove. */
+export function isFinalRefusal(error: string): boolean {
+  return /^(?:NOPERM|NOCOPY) /.test(error)
+}
+
 export class SnapshotExport {
   readonly #source: SnapshotSource
   readonly #client: ExportClient
   readonly #timers: ExportTimers
+  readonly #isStale: boolean
   readonly #file = new RdbFileWriter(false)
   /** A 1 for each slot that no snapshot has covered yet. */
   readonly #wanted = new Uint8Array(SLOT_COUNT).fill(1)
 
-  constructor(source: SnapshotSource, client: ExportClient, timers: ExportTimers) {
+  constructor(source: SnapshotSource, client: ExportClient, timers: ExportTimers, isStale = false) {
     this.#source = source
     this.#client = client
     this.#timers = timers
+    this.#isStale = isStale
   }
 
   start(): void {
@@ -54,17 +63,23 @@ export class SnapshotExport {
 
   #open(attempt: number): void {
     if (!this.#client.isConnected()) return this.#client.end('the client has closed the connection')
-    this.#source.open(this.#wanted, (reader) => {
+    const done = (reader: SnapshotReader | string): void => {
       if (typeof reader !== 'string') this.#onOpened(reader)
-      else if (attempt === OPEN_ATTEMPTS_MAX || reader.startsWith('NOPERM ')) this.#client.end(reader)
+      else if (attempt === OPEN_ATTEMPTS_MAX || isFinalRefusal(reader)) this.#client.end(reader)
       else this.#timers.after(OPEN_RETRY_MS, () => this.#open(attempt + 1))
-    })
+    }
+    if (this.#isStale) this.#source.openOwnCopy(done)
+    else this.#source.open(this.#wanted, done)
+  }
+
+  #consistencyOf(firstReader: SnapshotReader): Consistency {
+    if (this.#isStale) return 'stale'
+    return firstReader.slots.includes(0) ? 'per-slot' : 'all-keys'
   }
 
   #onOpened(reader: SnapshotReader): void {
     const wanted = this.#wanted
-    if (!wanted.includes(0))
-      this.#file.addAuxiliary(CONSISTENCY_FIELD, reader.slots.includes(0) ? 'per-slot' : 'all-keys')
+    if (!wanted.includes(0)) this.#file.addAuxiliary(CONSISTENCY_FIELD, this.#consistencyOf(reader))
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (reader.slots[slot] === 1) wanted[slot] = 0
     this.#timers.soon(() => this.#read(reader, 0))
   }

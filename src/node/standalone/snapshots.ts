@@ -5,6 +5,7 @@
 
 import { encodeFunctionDump } from '../../redis/scripting/function-dump.ts'
 import type { NodeState } from '../../redis/session/node-state.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyspaceSnapshot, OVERFLOW, type SnapshotChunk } from '../../store/rdb/keyspace-snapshot.ts'
 import { FOOTER_BYTES } from '../../store/rdb/rdb-bytes.ts'
 import type { SnapshotHooks } from '../../store/snapshot-hooks.ts'
@@ -25,6 +26,8 @@ export interface SnapshotSource {
    * synchronously.
    */
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void
+  /** Like `open` for all slots, but takes this node's own copy without asking any other node. */
+  openOwnCopy(done: (reader: SnapshotReader | string) => void): void
 }
 
 interface OpenSnapshot {
@@ -84,6 +87,10 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
       const id = this.begin(wanted.slice(), !wanted.includes(0), THIS_NODE)
       done(typeof id === 'string' ? id : this.localReader(id, wanted.slice()))
     })
+  }
+
+  openOwnCopy(done: (reader: SnapshotReader | string) => void): void {
+    this.open(new Uint8Array(SLOT_COUNT).fill(1), done)
   }
 
   /** Returns the id of the new snapshot, or an error. Never call it inside a command or a long script. */

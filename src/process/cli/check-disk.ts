@@ -29,7 +29,10 @@ export async function checkDisk(pathArg: string, mayFix: boolean): Promise<numbe
   const hasManifest = (path: string): boolean => MANIFEST_NAMES.some((name) => existsSync(join(path, name)))
   const path = [pathArg, join(pathArg, 'appendonlydir')].find(hasManifest)
   if (path === undefined)
-    throw new Failure(`${pathArg} holds no manifest: specify the dir of one node`, EXIT.usage)
+    throw new Failure(
+      `${pathArg} holds no manifest: specify the dir of one node, or a backup file`,
+      EXIT.usage,
+    )
   const directory = new RealDirectory(path, unguarded, !mayFix)
   try {
     if (mayFix) await directory.lock()

@@ -29,7 +29,7 @@ import { respAddressOf } from './connection.ts'
 import { type CommandContext, loadContext, type Terminal } from './invocation.ts'
 import { EXIT, Failure, failureOf } from './node-api.ts'
 import { runOperatorCommand } from './operator-commands.ts'
-import { runTransfer } from './transfer-commands.ts'
+import { isBackup, runTransfer } from './transfer-commands.ts'
 
 const PING_TIMEOUT_MS = 2000
 
@@ -41,14 +41,18 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const hasCommand = args[0] !== undefined && /^(?!--)|^--(?:help|version)$/.test(args[0])
   const argv = hasCommand ? args : ['mesh', ...args]
   // EPIPE only means that the reader has exited, as in `hypercache status --watch | head`. A mesh outlives its reader.
-  if (argv[0] !== 'mesh')
+  // An export gets the error from its write, and must fail.
+  if (argv[0] === 'export') out.on('error', () => {})
+  else if (argv[0] !== 'mesh')
     out.on('error', ({ code }: NodeJS.ErrnoException) =>
       process.exit(code === 'EPIPE' ? process.exitCode : 1),
     )
   const exitCode = await execute(argv, { environment, readFile, out, err })
   process.exitCode ??= exitCode
-  // An interrupted transfer may leave sockets open, and a live import may still be reading stdin.
-  if (argv[0] === 'import' || argv[0] === 'export') out.write('', () => process.exit())
+  // An interrupted transfer may leave sockets open, and a live import may still be reading stdin. A failed export must not
+  // wait for the reader of its output.
+  if (argv[0] === 'import' || argv[0] === 'export')
+    (exitCode === EXIT.ok ? out : err).write('', () => process.exit())
 }
 
 /** Parses and runs a command line. Resolves with the exit code. */
@@ -89,6 +93,7 @@ async function dispatch(
       terminal.out.write(`${await ping(loadContext(withConfigFile(args), terminal))}\n`)
       return EXIT.ok
     case 'check':
+      if (isBackup(args.operand)) return runTransfer(name, loadContext(args, terminal))
       return checkDisk(args.operand, args.flags.has('fix'))
     case 'import':
     case 'export':

@@ -49,6 +49,10 @@ code. Example: hypercache exec -- npm test
 
 Other directives are accepted as flags: see hypercache start --help.`
 
+const FORGET_NOTES = `
+This cannot be undone. After a quorum loss, first save the copy of a surviving
+node with: hypercache export --stale FILE`
+
 const EXIT_CODES = `
 Exit codes: 0 success, 1 problem in the mesh, 2 invalid arguments, 3 no access to the node.`
 
@@ -104,7 +108,7 @@ function usageError(message: string): string {
   const hint = name === undefined || findSpelling(name) !== undefined ? '' : suggestion(name)
   // An excess argument may be the second word of an unquoted password.
   const withoutExcess = message.replace(/^(error: too many arguments.*? but got \d+):.*/s, '$1.')
-  const withoutCredentials = withoutExcess.replace(/:\/\/.*@/, '://')
+  const withoutCredentials = withoutExcess.replace(/:\/\/.*@/, '://').replace(/(:\/\/[^?]*)\?[^']*/, '$1')
   return printable(withoutCredentials.replace(/^error: /, '')) + hint
 }
 
@@ -182,6 +186,7 @@ function addManagementCommands(add: AddCommand): void {
   overHttp(add('forget', 'Remove a node that will not return'))
     .argument('<NODE>')
     .option('--dry-run', 'Only report what may be lost')
+    .addHelpText('after', FORGET_NOTES)
   overHttp(add('dissolve', 'Make one of two meshes or histories drop its keys and join the other')).argument(
     '<ID>',
   )
@@ -194,16 +199,20 @@ function addManagementCommands(add: AddCommand): void {
 
 function addDataCommands(add: AddCommand): void {
   overResp(add('import', 'Import an RDB file or a running Redis'))
-    .argument('<FILE|URL>', 'An RDB file, or a Redis to follow until cutover (redis://HOST:PORT)')
+    .argument(
+      '<FILE|URL>',
+      'An RDB file, - for standard input, an http[s]:// URL, or a Redis to follow until cutover (redis://HOST:PORT)',
+    )
     .option('--switch', 'Cut over as soon as the mesh is in sync, without waiting for Enter')
     .option('--scan', 'Read the source with SCAN instead of replicating from it')
     .option('--skip', 'Skip keys that the mesh cannot store')
     .option('--force', 'Import a file into a mesh that is not empty')
   overResp(add('export', 'Write a point-in-time snapshot to an RDB file'))
-    .argument('<FILE>')
+    .argument('<FILE|URL>', 'A file, - for standard output, or an http[s]:// URL that is presigned for PUT')
+    .option('--stale', "Export the node's own copy, which needs no quorum and may lack writes")
     .option('--valkey', 'Write field expiry in the format of Valkey 9 instead of Redis 7.4')
-  add('check', "Verify a node's data directory offline")
-    .argument('<PATH>')
+  add('check', "Verify a node's data directory or a backup offline")
+    .argument('<PATH>', 'A data directory, an RDB file, - for standard input, or an http[s]:// URL')
     .option('--fix', 'Truncate a corrupt log before the corruption, discarding later writes')
 }
 

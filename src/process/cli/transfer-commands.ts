@@ -1,22 +1,25 @@
 /**
  * Implements `hypercache import` and `hypercache export` as ordinary clients of the mesh. Because an import uses normal
  * writes, no node has to own all slots, any node may fail during it, and the keys are replicated as usual.
+ * Also implements `hypercache check` for a backup.
  */
 
-import { lstatSync } from 'node:fs'
+import { lstatSync, statSync } from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { toLatin1 } from '../../config/tokens.ts'
 import { pluralize } from '../../runtime/log/operator-log.ts'
 import { printable } from '../../runtime/log/terminal.ts'
-import { exportFile } from '../transfer/export-file.ts'
-import { checkFile, importFile } from '../transfer/files.ts'
+import { type BackupLocation, nameOfLocation, openBackup } from '../transfer/backup-location.ts'
+import { exportBackup } from '../transfer/export.ts'
+import { type CheckedFile, checkFile, describeConsistency, importFile } from '../transfer/files.ts'
 import { millisecondsOf, sizesOfMesh, sum } from '../transfer/key-pages.ts'
 import { LiveImport, type LiveOptions } from '../transfer/live-import.ts'
 import { ProgressDisplay } from '../transfer/progress-display.ts'
 import { ReplicationRefused, RestartRequired } from '../transfer/redis-replica.ts'
 import { type Address, Server, TransferError } from '../transfer/server.ts'
-import { suspendExpiry, Target } from '../transfer/target.ts'
+import { SkippedKeys, suspendExpiry, Target } from '../transfer/target.ts'
 import { credentialsOf, parseRedisUrl, respAddressOf } from './connection.ts'
 import type { CommandContext } from './invocation.ts'
 import { EXIT, Failure } from './node-api.ts'
@@ -26,12 +29,19 @@ const ATTEMPTS_MAX = 3
 const SETTLE_MS = 1000
 const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL before the next import.'
 
+const HTTP_URL = /^https?:/i
+const ANY_URL = /^\w+:\/\//
+const OBJECT_STORE_ADVICE = 'For an object store, pass a presigned https:// URL, or - with a pipe'
+const COMMANDS = { check: runCheck, export: runExport, import: runImport }
+
 /** Returns the exit code. */
-export async function runTransfer(name: 'import' | 'export', context: CommandContext): Promise<number> {
-  const progress = new ProgressDisplay(context.terminal.err)
+export async function runTransfer(name: keyof typeof COMMANDS, context: CommandContext): Promise<number> {
+  const { operand, terminal } = context
+  const progress = new ProgressDisplay(terminal.err)
   try {
-    const run = name === 'import' ? runImport : runExport
-    context.terminal.out.write(`${printable(await run(context, progress))}\n`)
+    const summary = await COMMANDS[name](context, progress)
+    const output = name === 'export' && operand === '-' ? terminal.err : terminal.out
+    output.write(`${printable(summary)}\n`)
     return EXIT.ok
   } catch (error) {
     const isExpected =
@@ -50,13 +60,28 @@ function addressOfMesh(context: CommandContext): Address {
   return respAddressOf(context, true)
 }
 
-/** Parses the source URL. Returns undefined if the operand is a file path. */
+/** Whether the operand of `hypercache check` is a backup, and not a data directory. */
+export function isBackup(operand: string): boolean {
+  if (operand === '-' || HTTP_URL.test(operand) || ANY_URL.test(operand)) return true
+  return statSync(operand, { throwIfNoEntry: false })?.isDirectory() === false
+}
+
+/** No error quotes a URL, which may have a signature or a password. */
+function locationOf(operand: string): BackupLocation {
+  if (operand === '-') return { kind: 'pipe' }
+  if (HTTP_URL.test(operand) && URL.canParse(operand)) return { kind: 'url', url: new URL(operand) }
+  if (HTTP_URL.test(operand) || ANY_URL.test(operand))
+    throw new Failure(`the URL is not a valid http:// or https:// URL. ${OBJECT_STORE_ADVICE}`, EXIT.usage)
+  return { kind: 'file', path: operand }
+}
+
+/** Parses the URL of a running Redis. Returns undefined if the operand is a backup. */
 function addressOfSource({ config, operand, terminal }: CommandContext): Address | undefined {
-  if (!/^\w+:\/\//.test(operand)) return undefined
+  if (!ANY_URL.test(operand) || HTTP_URL.test(operand)) return undefined
   const url = parseRedisUrl(operand)
   if (url === undefined || url.database !== 0)
     throw new Failure(
-      'specify the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// uses TLS. All databases are imported',
+      `specify the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// uses TLS. All databases are imported. ${OBJECT_STORE_ADVICE}`,
       EXIT.usage,
     )
   const password = url.password || toLatin1(terminal.environment.SOURCE_PASSWORD ?? '')
@@ -77,40 +102,112 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
   return { signalled, end: () => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal) }
 }
 
-async function runExport(context: CommandContext, progress: ProgressDisplay): Promise<string> {
-  // The finished export is renamed into place, which would replace a device, pipe or symbolic link.
-  if (context.operand === '-' || lstatSync(context.operand, { throwIfNoEntry: false })?.isFile() === false)
-    throw new Failure('an export can only be written to a regular file', EXIT.usage)
+/** On SIGINT or SIGTERM, the signal is aborted. `work` then fails, and can clean up. */
+async function untilInterrupted<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
   const { end, signalled } = interruption()
   const stopping = new AbortController()
-  // The export then fails, and removes its file.
   signalled.catch((error) => stopping.abort(error))
-  const options = { isForValkey: context.flags.has('valkey'), signal: stopping.signal }
-  return exportFile(context.operand, addressOfMesh(context), options, progress).finally(end)
+  try {
+    return await work(stopping.signal)
+  } catch (error) {
+    stopping.signal.throwIfAborted()
+    throw error
+  } finally {
+    end()
+  }
+}
+
+async function runExport(context: CommandContext, progress: ProgressDisplay): Promise<string> {
+  const { flags, operand, terminal } = context
+  const location = locationOf(operand)
+  // The finished export is renamed into place, which would replace a device, pipe or symbolic link.
+  if (location.kind === 'file' && lstatSync(operand, { throwIfNoEntry: false })?.isFile() === false)
+    throw new Failure(`${operand} is not a regular file: to write to standard output, pass -`, EXIT.usage)
+  if (location.kind === 'pipe' && terminal.out.isTTY)
+    throw new Failure('standard output is a terminal: redirect it to a file or a pipe', EXIT.usage)
+  const request = {
+    address: addressOfMesh(context),
+    isForValkey: flags.has('valkey'),
+    isStale: flags.has('stale'),
+  }
+  return untilInterrupted((signal) => exportBackup(location, request, { progress, signal }))
+}
+
+/** Receives and validates a whole backup, and only then passes it to `use`. */
+async function withCheckedBackup(
+  location: BackupLocation,
+  skipped: SkippedKeys,
+  progress: ProgressDisplay,
+  use: (checked: CheckedFile, file: FileHandle) => Promise<string> | string,
+): Promise<string> {
+  if (location.kind === 'pipe' && process.stdin.isTTY)
+    throw new Failure('standard input is a terminal: redirect it from a file or a pipe', EXIT.usage)
+  const file = await untilInterrupted((signal) => openBackup(location, { progress, signal }))
+  try {
+    return await use(await untilInterrupted((signal) => checkFile(file, skipped, { progress, signal })), file)
+  } finally {
+    await file.close()
+  }
+}
+
+async function runCheck({ flags, operand }: CommandContext, progress: ProgressDisplay): Promise<string> {
+  if (flags.has('fix')) throw new Failure('--fix applies only to a data directory', EXIT.usage)
+  const [location, skipped] = [locationOf(operand), new SkippedKeys()]
+  return withCheckedBackup(location, skipped, progress, ({ consistency, keyCount }) => {
+    const lines = [`${nameOfLocation(location)} is intact, and has ${pluralize(keyCount, 'key')}.`]
+    const description = describeConsistency(consistency)
+    if (description !== undefined) lines.push(`It ${description}`)
+    if (skipped.names.size > 0) lines.push(`A mesh cannot hold ${skipped}.`)
+    return lines.join('\n')
+  })
 }
 
 async function runImport(context: CommandContext, progress: ProgressDisplay): Promise<string> {
-  const { flags, operand } = context
-  const [address, source, skips] = [addressOfMesh(context), addressOfSource(context), flags.has('skip')]
-  const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
+  const { flags } = context
+  const [address, source] = [addressOfMesh(context), addressOfSource(context)]
+  if (source === undefined) return importBackup(context, address, progress)
+  const control = Server.at(address)
   const stopping = new AbortController()
   try {
     // The source comes first, so that nobody is told to empty the mesh for data that cannot be read.
-    if (source !== undefined) await assertReachable(source)
-    const total = source === undefined ? await checkFile(operand, target.skipped) : 0
-    target.skipped.assertAllowed(skips)
-    await assertCanImport(control, source === undefined && flags.has('force'))
+    await assertReachable(source)
+    await assertCanImport(control, false)
     const options = {
-      skips,
+      source,
+      skips: flags.has('skip'),
       scans: flags.has('scan'),
       waitForCutover: flags.has('switch') ? undefined : waitForCutover,
     }
-    return await whileSuspended(control, stopping, async () => {
-      if (source !== undefined)
-        return runLiveImport(address, { ...options, source }, progress, stopping.signal)
-      const result = await importFile(operand, total, target, progress)
+    return await whileSuspended(control, stopping, () =>
+      runLiveImport(address, options, progress, stopping.signal),
+    )
+  } finally {
+    control.close()
+  }
+}
+
+async function importBackup(
+  { flags, operand }: CommandContext,
+  address: Address,
+  progress: ProgressDisplay,
+): Promise<string> {
+  const [location, skips] = [locationOf(operand), flags.has('skip')]
+  // A wrong address or password should not show only after a long download.
+  if (location.kind !== 'file') await assertReachable(address)
+  const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
+  try {
+    // The backup comes first, so that nobody is told to empty the mesh for data that cannot be read.
+    return await withCheckedBackup(location, target.skipped, progress, async (checked, file) => {
+      const { consistency, keyCount } = checked
+      if (consistency === 'stale')
+        progress.log(`Warning: ${nameOfLocation(location)} ${describeConsistency(consistency)}`)
       target.skipped.assertAllowed(skips)
-      return withSkipped(result, target)
+      await assertCanImport(control, flags.has('force'))
+      return whileSuspended(control, new AbortController(), async () => {
+        const result = await importFile(file, keyCount, target, progress)
+        target.skipped.assertAllowed(skips)
+        return withSkipped(result, target)
+      })
     })
   } finally {
     target.mesh.close()

@@ -5,29 +5,50 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { pluralize } from '../../runtime/log/operator-log.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
-import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../store/rdb/rdb-file.ts'
+import {
+  CONSISTENCY_FIELD,
+  type Consistency,
+  type DumpedKey,
+  type FileKey,
+  formatKeyName,
+  type RdbRecord,
+} from '../../store/rdb/rdb-file.ts'
 import type { ProgressDisplay } from './progress-display.ts'
 import { Input, keysOf } from './rdb-input.ts'
+import type { TransferControl } from './retries.ts'
 import { forEachConcurrently, TransferError } from './server.ts'
 import { IN_HIGH_DATABASE, type SkippedKeys, type Target } from './target.ts'
 
-export async function* keysOfFile(
-  path: string,
+/** Each completes a sentence that begins with the name of a backup. */
+const CONSISTENCIES: Readonly<Record<Consistency, string>> = {
+  'all-keys': 'is a point-in-time snapshot of the mesh.',
+  'per-slot': 'is a per-slot point-in-time snapshot of the mesh.',
+  stale:
+    'is the copy of one node, and is possibly stale: it may lack acknowledged writes, and have writes that were never acknowledged.',
+}
+
+/** Returns the value of the record if it is CONSISTENCY_FIELD. Files of other servers and of 0.1.0 have none. */
+export function consistencyOf(record: RdbRecord): string | undefined {
+  return record.kind === 'auxiliary' && record.name === CONSISTENCY_FIELD ? String(record.value) : undefined
+}
+
+export function describeConsistency(value = ''): string | undefined {
+  return Object.hasOwn(CONSISTENCIES, value) ? CONSISTENCIES[value as Consistency] : undefined
+}
+
+/** Reads the file from its start. */
+function keysOfFile(
+  file: FileHandle,
   onOther?: (record: RdbRecord) => Promise<unknown> | undefined,
   checksValues = false,
 ): AsyncIterable<FileKey[]> {
-  const file = await openFile(path, 'r')
-  try {
-    if (!(await file.stat()).isFile())
-      throw new TransferError(`${path} is not a regular file, and cannot be read twice`)
-    yield* keysOf(
-      new Input(async (into) => (await file.read(into, 0, into.length)).bytesRead),
-      onOther,
-      checksValues,
-    )
-  } finally {
-    await file.close()
-  }
+  let position = 0
+  const input = new Input(async (into) => {
+    const { bytesRead } = await file.read(into, 0, into.length, position)
+    position += bytesRead
+    return bytesRead
+  })
+  return keysOf(input, onOther, checksValues)
 }
 
 export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
@@ -40,28 +61,43 @@ export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
   })
 }
 
-/** Validates the whole file before the mesh is modified. Returns the number of keys. */
-export async function checkFile(path: string, skipped: SkippedKeys): Promise<number> {
-  let count = 0
-  const onOther = (record: RdbRecord): undefined =>
-    void (record.kind === 'foreign' && skipped.add(record.name, record.what))
-  for await (const keys of keysOfFile(path, onOther, true)) {
-    count += keys.length
+export interface CheckedFile {
+  readonly keyCount: number
+  readonly consistency: string | undefined
+}
+
+/** Validates the whole file before the mesh is modified. */
+export async function checkFile(
+  file: FileHandle,
+  skipped: SkippedKeys,
+  { progress, signal }: TransferControl,
+): Promise<CheckedFile> {
+  let keyCount = 0
+  let consistency: string | undefined
+  const onOther = (record: RdbRecord): undefined => {
+    consistency ??= consistencyOf(record)
+    if (record.kind === 'foreign') skipped.add(record.name, record.what)
+  }
+  progress.show(() => `Verified ${pluralize(keyCount, 'key')}.`)
+  for await (const keys of keysOfFile(file, onOther, true)) {
+    signal.throwIfAborted()
+    keyCount += keys.length
     if (keys[0]!.database >= DATABASE_COUNT) for (const { name } of keys) skipped.add(name, IN_HIGH_DATABASE)
   }
-  return count
+  progress.stop()
+  return { keyCount, consistency }
 }
 
 export async function importFile(
-  path: string,
+  file: FileHandle,
   total: number,
   target: Target,
   progress: ProgressDisplay,
 ): Promise<string> {
   const copy = (): Promise<void> =>
-    forEachConcurrently(keysOfFile(path, target.writeOther), (keys) => target.write(keys))
+    forEachConcurrently(keysOfFile(file, target.writeOther), (keys) => target.write(keys))
   await progress.step('Copied', total, () => target.keyCount, copy)
-  const difference = await compare(path, total, target, progress)
+  const difference = await compare(file, total, target, progress)
   if (difference !== undefined)
     throw new TransferError(
       `${difference} between the file and the mesh: stop the clients that write to the mesh`,
@@ -71,7 +107,7 @@ export async function importFile(
 
 /** Describes the differences, or returns undefined if the mesh has all keys in the file. */
 async function compare(
-  path: string,
+  file: FileHandle,
   total: number,
   target: Target,
   progress: ProgressDisplay,
@@ -87,7 +123,7 @@ async function compare(
     'Compared',
     total,
     () => count,
-    () => forEachConcurrently(keysOfFile(path), comparePage),
+    () => forEachConcurrently(keysOfFile(file), comparePage),
   )
   if (differingCount === 0) return undefined
   return `${pluralize(differingCount, 'key')}, such as ${example}, ${differingCount === 1 ? 'differs' : 'differ'}`

@@ -87,7 +87,7 @@ export class NodeTransfers implements KeyTransfers {
     session.isBlocked = true
     connection.block()
     const client = { isConnected, queuedBytes: () => connection.queuedBytes, write, end }
-    new SnapshotExport(this.#node.snapshotSource, client, this.#timers).start()
+    new SnapshotExport(this.#node.snapshotSource, client, this.#timers, session.wantsStaleSnapshot).start()
   }
 
   close(): void {

@@ -29,6 +29,13 @@ export class ProgressDisplay {
 
   stop(): void {
     clearInterval(this.#timer)
+    if (this.#timer !== undefined && this.#output.isTTY) this.#output.write(ERASE_LINE)
+    this.#timer = undefined
+  }
+
+  /** Shows the progress of a step that moves bytes. `verb` is in the past tense, such as "Uploaded". */
+  countBytes(verb: string, totalBytes = 0): ByteMeter {
+    return new ByteMeter(this, verb, totalBytes)
   }
 
   /**
@@ -52,5 +59,41 @@ export class ProgressDisplay {
     this.stop()
     const time = formatDuration(performance.now() - startMs)
     this.log(`${verb} ${pluralize(count(), 'key')} in ${time}, ${pluralize(rate(), 'key')} per second.`)
+  }
+}
+
+class ByteMeter {
+  byteCount = 0
+  /** 0 if it is unknown. */
+  totalBytes: number
+  readonly #display: ProgressDisplay
+  readonly #verb: string
+  readonly #startMs = performance.now()
+
+  constructor(display: ProgressDisplay, verb: string, totalBytes: number) {
+    this.#display = display
+    this.#verb = verb
+    this.totalBytes = totalBytes
+    display.show(() => {
+      const percent = Math.floor((100 * this.byteCount) / this.totalBytes)
+      return this.totalBytes === 0 ? `${this.#text()}.` : `${this.#text()} (${percent} %).`
+    })
+  }
+
+  #text(): string {
+    return `${this.#verb} ${pluralize(this.byteCount, 'byte')}`
+  }
+
+  /** Counts the chunks as they pass. */
+  async *count(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+    for await (const bytes of chunks) {
+      this.byteCount += bytes.length
+      yield bytes
+    }
+  }
+
+  finish(): void {
+    this.#display.stop()
+    this.#display.log(`${this.#text()} in ${formatDuration(performance.now() - this.#startMs)}.`)
   }
 }

@@ -33,6 +33,21 @@ export class Input {
     this.#read = read
   }
 
+  static ofChunks(chunks: AsyncIterable<Buffer>): Input {
+    const iterator = chunks[Symbol.asyncIterator]()
+    let rest: Buffer = Buffer.alloc(0)
+    return new Input(async (into) => {
+      while (rest.length === 0) {
+        const { done, value } = await iterator.next()
+        if (done) return 0
+        rest = value
+      }
+      const count = rest.copy(into)
+      rest = rest.subarray(count)
+      return count
+    })
+  }
+
   /** Total number of bytes consumed. */
   get offset(): number {
     return this.#dropped + this.position

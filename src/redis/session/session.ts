@@ -131,6 +131,8 @@ export class Session {
   movingEndpoint: MovingEndpoint | undefined = undefined
   /** Set by REPLCONF RDB-ONLY: SYNC sends only the snapshot, without a replication stream. */
   wantsSnapshot = false
+  /** Set by REPLCONF RDB-STALE: the snapshot is this node's own copy, which needs no quorum. */
+  wantsStaleSnapshot = false
   /**
    * Set by READONLY: this node may serve reads as a replica. See `acceptsStaleReads`.
    *

@@ -34,8 +34,10 @@ const BLESSED_KEY =
   'a key is protected with BLESS, which the mesh does not support: find such keys with BLESS SCAN, ' +
   'run BLESS CLEAR on them, and protect them in the mesh with maxmemory-protected-keys'
 
-/** Auxiliary field in our exports that gives the scope of point-in-time consistency: `all-keys` or `per-slot`. */
+/** Auxiliary field in our exports that gives their `Consistency`. */
 export const CONSISTENCY_FIELD = 'hypercache-consistency'
+/** The scope of a point-in-time snapshot, or `stale` for the copy of one node, which no quorum has confirmed. */
+export type Consistency = 'all-keys' | 'per-slot' | 'stale'
 /** Prefix of the error that a node sends instead of the file, or instead of its remainder. */
 export const SNAPSHOT_FAILED = 'ERR the snapshot has failed: '
 

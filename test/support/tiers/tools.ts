@@ -147,6 +147,7 @@ export const TOOLS: readonly Tool[] = [
     packages: ['kubernetes-helm=4'],
     program: 'helm',
   },
+  { name: 'seaweedfs', usage: /'weed'/, installer: 'micromamba', packages: ['seaweedfs=4'], program: 'weed' },
   // The versions that docs/reference/platforms.md names.
   { name: 'bun', usage: /'bun'/, installer: 'micromamba', packages: ['bun=1.3.11'], program: 'bun' },
   { name: 'deno', usage: /'deno'/, installer: 'micromamba', packages: ['deno=2.8.0'], program: 'deno' },

@@ -92,7 +92,11 @@ const MISTAKES: readonly Case[] = [
   ['ping -u redis://hunter2@127.0.0.1:1 --tls-port 7101', 2, /use rediss:/],
   ['import redis://hunter2@host -p 1', 2, /no password/],
   [`export ${tmpdir()} -p 1`, 2, /regular file/],
-  ['export - -p 1', 2, /regular file/],
+  ['export s3://bucket/key?hunter2 -p 1', 2, /presigned https:/],
+  ['import s3://bucket/key?hunter2 -p 1', 2, /presigned https:/],
+  ['import https://[bucket/key?hunter2 -p 1', 2, /not a valid http/],
+  ['https://bucket/key?hunter2', 2, /unknown command/],
+  ['check - --fix', 2, /only to a data directory/],
   ['status -u redis://127.0.0.1:1', 3, /127\.0\.0\.1:2001/, { HYPERCACHE_HTTP_PORT: '2' }],
   ['status -p 1', 3, /using http-port 2 from the configuration/, { HYPERCACHE_HTTP_PORT: '2' }],
 ]

@@ -178,7 +178,10 @@ test('status and doctor name the node the mesh is waiting for, and forget procee
   }
   assert.match((await send(a, ['CLUSTER', 'INFO']))[0], /cluster_state:fail/)
   const { code, err, out } = await hypercache(a, 'forget node-3')
-  assert.match(err, /^Writes that only node-3 .* will be lost.*Make sure that node-3 is powered off/)
+  assert.match(
+    err,
+    /^Writes that only node-3 .* will be lost.*Make sure that node-3 is powered off.*export --stale/,
+  )
   assert.deepEqual([code, out], [0, 'The mesh continues without node-3.\n'])
   assert.deepEqual(await send(await restarting, ['EXISTS', ...keys]), ['100'])
 })

@@ -55,6 +55,8 @@ test('passwords passed with -a or in a URL are hidden in every spelling', () => 
     '-urediss://user:PW@host',
     '--url=redis://PW@host',
     'valkey://:PW@host',
+    'https://user:PW@host/key',
+    'https://host/key?X-Amz-Expires=60&X-Amz-Signature=PW',
   ]
   for (const line of ['-a PW', '-aPW', '-a --PW', '--pass PW', '--pass=PW', ...urls]) {
     const title = redactArgs(`main.js ping ${line} -p 1`.split(' '))!.join(' ')

@@ -216,13 +216,14 @@ function migrate(call: Call): void {
 }
 
 /**
- * Accepts only RDB-ONLY and CAPA. Any other option indicates a real replica, which would expect a write stream after
- * the snapshot.
+ * Accepts only RDB-ONLY, CAPA and our own RDB-STALE. Any other option indicates a real replica, which would expect a write
+ * stream after the snapshot.
  */
 function configureReplication({ args, reply, session }: Call): void {
   if (args.count % 2 === 0) return reply.error(SYNTAX_ERROR)
   for (let i = 1; i < args.count; i += 2) {
     if (args.is(i, 'RDB-ONLY')) session.wantsSnapshot = args.is(i + 1, '1')
+    else if (args.is(i, 'RDB-STALE')) session.wantsStaleSnapshot = args.is(i + 1, '1')
     else if (!args.is(i, 'CAPA')) return reply.error(NO_REPLICATION)
   }
   reply.ok()

@@ -110,6 +110,51 @@ test('a partitioned primary exports neither stale values nor its uncommitted wri
   assert.equal(openCount(mesh), 0)
 })
 
+const staleOutcomeOf = (mesh: DataMesh, node: DataNode): string =>
+  outcomeOf(mesh, new SimulatedExport(node, true))
+
+for (const placement of ['single-primary', 'sharded'])
+  test(`only a stale export succeeds at the survivor of a quorum loss (${placement})`, () => {
+    const { at, mesh } = createClientFixture(() => ({ placement }))
+    at(0).call(setAll('old'))
+    mesh.world.runFor(100)
+    for (const number of [1, 2]) mesh.abandon(number)
+    const survivor = mesh.nodes[0]!
+    assert.match(outcomeOf(mesh, new SimulatedExport(survivor)), /hypercache export --stale/)
+    assert.equal(staleOutcomeOf(mesh, survivor), 'stale: 30 keys, old')
+    assert.equal(openCount(mesh), 0)
+  })
+
+test('a stale export of a replica stays at its point in time while the replica applies writes', () => {
+  const { at, mesh, primary, replica } = createClientFixture()
+  const client = at(primary)
+  client.call(setAll('old'))
+  mesh.world.runFor(100)
+  const job = new SimulatedExport(mesh.nodes[replica]!, true)
+  job.isStalled = true
+  mesh.world.runFor(100)
+  for (const request of [setAll('new'), 'DEL key:1', 'SET added 1']) client.call(request)
+  mesh.world.runFor(100)
+  assert.equal(outcomeOf(mesh, job), 'stale: 30 keys, old')
+})
+
+test('a stale export is refused by a standby, and by a node whose copy is not whole', () => {
+  const { at, mesh, primary } = createClientFixture(undefined, 4)
+  at(primary).call(setAll('old'))
+  mesh.world.runFor(100)
+  const standby = mesh.up.find(({ mesh }) => mesh.replication.isStandby)!
+  assert.match(staleOutcomeOf(mesh, standby), /^NOCOPY this node has no complete copy/)
+  const survivor = mesh.nodes[primary]!
+  for (const number of mesh.addresses.keys()) if (number !== primary) mesh.abandon(number)
+  survivor.mesh.replication.host.shards.sole!.state.markDamaged()
+  assert.match(staleOutcomeOf(mesh, survivor), /^NOCOPY this node has no complete copy/)
+})
+
+test('a stale export is refused by a node that stores only some slots of a sharded mesh', () => {
+  const { mesh } = createClientFixture(() => ({ placement: 'sharded' }), 4)
+  assert.match(staleOutcomeOf(mesh, mesh.nodes[0]!), /^NOCOPY .* only \d+ of the \d+ slots: a sharded mesh/)
+})
+
 test('the primary drops the snapshot of a client that has vanished or stalls, or whose node has died', () => {
   const { mesh, replica } = createClientFixture()
   const vanished = stalledExport(mesh, mesh.nodes[replica]!)
