@@ -196,6 +196,7 @@ async function report(
     'done more than once': sum(
       ({ ledger }) => [...ledger.doneCounts.values()].filter((count) => count > 1).length,
     ),
+    'repeated under one ID': sum((queue) => queue.repeatedCount),
     'done but marked failed': 0,
     stalled: sum((queue) => queue.stalledCount),
     'started late': sum(({ ledger }) => ledger.lateStartCount),
@@ -216,8 +217,11 @@ async function report(
   }
   for (const [kind, count] of errorCounts) log(`clients saw ${count} times: ${kind}`)
   const isAvailable = hasDisks || stats.confirmed! >= ACKNOWLEDGED_SHARE_MIN * stats.added!
+  // BullMQ's "Missing lock" proves nothing: a completion that is resent after a reconnect gets it too.
+  const hasLostLocks = flags['beside-cache'] && stats['repeated under one ID']! > 0
   const hasPassed =
     isAvailable &&
+    !hasLostLocks &&
     [...ANOMALIES, 'unfinished flows', 'lost increments'].every((anomaly) => stats[anomaly] === 0)
   const shown = Object.entries(stats).map(([name, count]) => `${count} ${name}`)
   console.log(

@@ -28,6 +28,9 @@ export class LoadedQueue {
   readonly ledger = new JobLedger()
   addedCount = 0
   stalledCount = 0
+  /** Jobs that were done again under the same ID, as happens when a running job loses its lock. A resent `add` has a new ID. */
+  repeatedCount = 0
+  readonly #doneIds = new Set<string>()
   #pendingCount = 0
   readonly #prefix: string
   readonly #producers: BullMQ.Queue[]
@@ -87,6 +90,8 @@ export class LoadedQueue {
     if (job.name === 'flaky' && job.attemptsMade === 0) throw new Error('the first attempt fails')
     if (job.name === 'slow') await sleep(SLOW_MS)
     this.ledger.onDone(job.data)
+    if (this.#doneIds.has(job.id!)) this.repeatedCount++
+    this.#doneIds.add(job.id!)
   }
 
   async isDrained(): Promise<boolean> {

@@ -27,7 +27,7 @@ export class EvictingCache {
   private constructor(nodes: readonly Address[], onError: (error: Error) => void) {
     const connect = (node: Address): Redis => new Redis(addressOf(node)).on('error', onError)
     this.#writers = nodes.map(connect)
-    // One at each node, so that no eviction goes unnoticed while a node is down.
+    // One at each node, so that evictions are also seen while a node is down.
     this.#subscribers = nodes.map((node) => connect(node).on('message', (_, key) => this.#onEvicted(key)))
   }
 
