@@ -46,7 +46,7 @@ export class MemoryMessages {
     this.#hasWarned = true
     const message =
       `memory is ${Math.min(percent, 100)} % full (maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB): at 100 % writes are refused. ` +
-      'For a cache, set maxmemory-policy allkeys-lru. For queues and locks, add memory'
+      'Add memory, or set maxmemory-policy allkeys-lru and name any queues and locks in maxmemory-protected-keys'
     this.#operatorLog.report('warning', 'memory-nearly-full', message, { usedBytes, maxmemoryBytes })
   }
 
