@@ -31,6 +31,8 @@ const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL
 
 const HTTP_URL = /^https?:/i
 const ANY_URL = /^\w+:\/\//
+/** Such an operand is a mistyped URL rather than a file name, and errors must not print its signature. */
+const URL_PART = /:\/\/|\?[\w-]+=/
 const OBJECT_STORE_ADVICE = 'For an object store, pass a presigned https:// URL, or - with a pipe'
 const COMMANDS = { check: runCheck, export: runExport, import: runImport }
 
@@ -62,7 +64,7 @@ function addressOfMesh(context: CommandContext): Address {
 
 /** Whether the operand of `hypercache check` is a backup, and not a data directory. */
 export function isBackup(operand: string): boolean {
-  if (operand === '-' || HTTP_URL.test(operand) || ANY_URL.test(operand)) return true
+  if (operand === '-' || HTTP_URL.test(operand) || URL_PART.test(operand)) return true
   return statSync(operand, { throwIfNoEntry: false })?.isDirectory() === false
 }
 
@@ -70,7 +72,7 @@ export function isBackup(operand: string): boolean {
 function locationOf(operand: string): BackupLocation {
   if (operand === '-') return { kind: 'pipe' }
   if (HTTP_URL.test(operand) && URL.canParse(operand)) return { kind: 'url', url: new URL(operand) }
-  if (HTTP_URL.test(operand) || ANY_URL.test(operand))
+  if (HTTP_URL.test(operand) || URL_PART.test(operand))
     throw new Failure(`the URL is not a valid http:// or https:// URL. ${OBJECT_STORE_ADVICE}`, EXIT.usage)
   return { kind: 'file', path: operand }
 }

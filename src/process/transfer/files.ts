@@ -9,7 +9,6 @@ import {
   CONSISTENCY_FIELD,
   type Consistency,
   type DumpedKey,
-  type FileKey,
   formatKeyName,
   type RdbRecord,
 } from '../../store/rdb/rdb-file.ts'
@@ -36,19 +35,17 @@ export function describeConsistency(value = ''): string | undefined {
   return Object.hasOwn(CONSISTENCIES, value) ? CONSISTENCIES[value as Consistency] : undefined
 }
 
+/** `redis-cli --rdb -` leaves the mark that ends a diskless transfer behind the data. */
+const END_MARK_BYTES = 40
+
 /** Reads the file from its start. */
-function keysOfFile(
-  file: FileHandle,
-  onOther?: (record: RdbRecord) => Promise<unknown> | undefined,
-  checksValues = false,
-): AsyncIterable<FileKey[]> {
+function inputOf(file: FileHandle): Input {
   let position = 0
-  const input = new Input(async (into) => {
+  return new Input(async (into) => {
     const { bytesRead } = await file.read(into, 0, into.length, position)
     position += bytesRead
     return bytesRead
   })
-  return keysOf(input, onOther, checksValues)
 }
 
 export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
@@ -79,12 +76,18 @@ export async function checkFile(
     if (record.kind === 'foreign') skipped.add(record.name, record.what)
   }
   progress.show(() => `Verified ${pluralize(keyCount, 'key')}.`)
-  for await (const keys of keysOfFile(file, onOther, true)) {
+  const input = inputOf(file)
+  for await (const keys of keysOf(input, onOther, true)) {
     signal.throwIfAborted()
     keyCount += keys.length
     if (keys[0]!.database >= DATABASE_COUNT) for (const { name } of keys) skipped.add(name, IN_HIGH_DATABASE)
   }
   progress.stop()
+  const extraBytes = (await file.stat()).size - input.offset
+  if (extraBytes !== 0 && extraBytes !== END_MARK_BYTES)
+    throw new TransferError(
+      `${extraBytes} bytes follow the end of the RDB data, and would be ignored: pass a single RDB file`,
+    )
   return { keyCount, consistency }
 }
 
@@ -95,7 +98,7 @@ export async function importFile(
   progress: ProgressDisplay,
 ): Promise<string> {
   const copy = (): Promise<void> =>
-    forEachConcurrently(keysOfFile(file, target.writeOther), (keys) => target.write(keys))
+    forEachConcurrently(keysOf(inputOf(file), target.writeOther), (keys) => target.write(keys))
   await progress.step('Copied', total, () => target.keyCount, copy)
   const difference = await compare(file, total, target, progress)
   if (difference !== undefined)
@@ -123,7 +126,7 @@ async function compare(
     'Compared',
     total,
     () => count,
-    () => forEachConcurrently(keysOfFile(file), comparePage),
+    () => forEachConcurrently(keysOf(inputOf(file)), comparePage),
   )
   if (differingCount === 0) return undefined
   return `${pluralize(differingCount, 'key')}, such as ${example}, ${differingCount === 1 ? 'differs' : 'differ'}`

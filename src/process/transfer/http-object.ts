@@ -60,6 +60,10 @@ export async function upload(
       if (!STORED_STATUSES.includes(response.statusCode!)) throw await refusalOf(url, 'PUT', response)
       if (meter.byteCount < size)
         throw new TransferError(`${nameOfUrl(url)} has replied before the upload was complete: check the URL`)
+      // S3 reports an error in the body if it has already sent the status.
+      const lateError = await s3ErrorOf(url, response)
+      if (lateError !== undefined)
+        throw new TransferError(`${nameOfUrl(url)} has not stored the backup (${lateError}): try again`)
       meter.finish()
     }),
   )
@@ -80,7 +84,7 @@ export function download(url: URL, control: TransferControl, limits = HTTP_LIMIT
         request.destroy()
         return get(next, redirectCount + 1)
       }
-      if (response.statusCode !== 200) throw await refusalOf(location, 'GET', response)
+      if (response.statusCode !== 200) throw await refusalOf(url, 'GET', response)
       meter.totalBytes = Number(response.headers['content-length'] ?? 0)
       const file = await createTemporaryFile(async (write) => {
         for await (const bytes of meter.count(response)) await write(bytes)
@@ -148,7 +152,7 @@ async function refusalOf(url: URL, method: string, response: IncomingMessage): P
   if (TRANSIENT_STATUSES.includes(status)) return new TransientFailure(message)
   const next = redirectOf(url, response)
   if (next !== undefined)
-    return new TransferError(`${message}: if you trust ${nameOfUrl(next)}, use a URL for that address`)
+    return new TransferError(`${message}: if you trust ${next.origin}, use a URL for that address`)
   if (status !== 401 && status !== 403) return new TransferError(message)
   return new TransferError(
     `${message}: check that the URL is signed for ${method}, has not expired, and is quoted in the shell`,
@@ -171,5 +175,6 @@ async function s3ErrorOf(url: URL, response: IncomingMessage): Promise<string | 
   if (code === undefined || message === undefined) return code
   const values = [...url.searchParams.values(), ...url.search.split(/[&=]/)]
   const hasSecret = values.some((value) => value.length >= SECRET_LENGTH_MIN && message.includes(value))
-  return hasSecret ? code : `${code}: ${message}`
+  const quotesUrl = /%[\da-f]{2}/i.test(message)
+  return hasSecret || quotesUrl ? code : `${code}: ${message}`
 }

@@ -58,6 +58,11 @@ const ESTIMATED_LENGTH_MAX = 2 ** 14
 const BYTES_PER_CHARACTER = 16
 const BYTES_PER_STEP = 64
 
+/** Valkey calls the library `server`, and accepts both names. */
+function withBothNames(library: Table): Members {
+  return { redis: library, server: library }
+}
+
 function globalsWith(redis: Members): Table {
   const table = strictTable({
     ...baseLibrary,
@@ -70,7 +75,7 @@ function globalsWith(redis: Members): Table {
     cjson: cjsonLibrary,
     cmsgpack: cmsgpackLibrary,
     struct: structLibrary,
-    redis: libraryOf(redis),
+    ...withBothNames(libraryOf(redis)),
   })
   table.set('_G', table)
   return table
@@ -214,7 +219,7 @@ function registerFunctions(body: string, host: LibraryHost): RegisteredFunction[
     })
     return NONE
   }
-  const table = strictTable({ redis: strictTable({ ...loadingMembers, register_function: register }) })
+  const table = strictTable(withBothNames(strictTable({ ...loadingMembers, register_function: register })))
   const bytes = Buffer.from('+OK\r\n')
   const call: ScriptHost['call'] = (_kind, args) => {
     host.log(args)

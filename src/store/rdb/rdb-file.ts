@@ -119,6 +119,8 @@ export class RdbFileReader {
   #expiryMs = 0
   /** Name of the key being read, for error messages. */
   #name: ByteRange | undefined
+  /** Redis can be configured to write 0 instead of the checksum. An export of a mesh always has one. */
+  #mayOmitChecksum = true
   readonly #checksum = new Checksum()
   readonly #entry = new ByteWriter()
   readonly #checksValues: boolean
@@ -163,8 +165,7 @@ export class RdbFileReader {
   #readRecord(input: RdbReader): RdbRecord {
     const type = input.u8()
     if (type === OPCODE.function) return { kind: 'library', source: input.buffer() }
-    if (type === OPCODE.auxiliary)
-      return { kind: 'auxiliary', name: input.buffer().toString('latin1', 0, 64), value: input.buffer() }
+    if (type === OPCODE.auxiliary) return this.#readAuxiliary(input)
     if (type === OPCODE.end) return this.#readEnd(input)
     if (type === OPCODE.blessed && this.#version < VALKEY_VERSION) throw new RdbError('foreign', BLESSED_KEY)
     if (type === OPCODE.database) this.#database = input.length()
@@ -173,6 +174,12 @@ export class RdbFileReader {
       this.#expiryMs = Math.max(1, 1000 * input.bytes.readInt32LE(input.take(4)))
     else if (!this.#trySkip(input, type)) return this.#readKey(input, type)
     return OTHER
+  }
+
+  #readAuxiliary(input: RdbReader): RdbRecord {
+    const name = input.buffer().toString('latin1', 0, 64)
+    if (name === CONSISTENCY_FIELD) this.#mayOmitChecksum = false
+    return { kind: 'auxiliary', name, value: input.buffer() }
   }
 
   /** Skips an ignorable record. Returns false if the opcode is not one. */
@@ -222,7 +229,7 @@ export class RdbFileReader {
 
   #readEnd(input: RdbReader): RdbRecord {
     const at = input.take(CHECKSUM_BYTES)
-    const isOmitted = input.bytes.readBigUInt64LE(at) === 0n
+    const isOmitted = this.#mayOmitChecksum && input.bytes.readBigUInt64LE(at) === 0n
     if (isOmitted || this.#checksum.add(input.bytes, at - 1, at).matchesAt(input.bytes, at))
       return { kind: 'end' }
     return corrupt('the checksum is wrong, so the data')

@@ -54,6 +54,14 @@ async function downloadText(url: URL, limits?: HttpLimits): Promise<string> {
 }
 
 describe('an upload', { concurrency: true }, () => {
+  it('fails if the status is 200, but the body is an error, which is not printed if it quotes a URL', async (t) => {
+    const url = await serve(t, async (request, response) => {
+      await buffer(request)
+      response.end('<Error><Code>InternalError</Code><Message>key%3Fsignature%3Dab</Message></Error>')
+    })
+    await assert.rejects(exportTo(url), /has not stored the backup \(InternalError\)/)
+  })
+
   it('has a Content-Length, needs no 100 Continue, and is repeated after a server error', async (t) => {
     const bodies: Buffer[] = []
     const lengths: number[] = []
@@ -83,7 +91,7 @@ describe('an upload', { concurrency: true }, () => {
   it('is not redirected', async (t) => {
     const other = await serve(t, () => assert.fail('the redirect was followed'))
     const url = await serve(t, (_, response) => response.writeHead(307, { location: other.href }).end())
-    await assert.rejects(exportTo(url), /status 307 .*if you trust http:[^?]*\/key, use a URL/)
+    await assert.rejects(exportTo(url), /status 307 .*if you trust http:[^?]*:\d+, use a URL/)
   })
 
   it('fails if the server stalls', async (t) => {

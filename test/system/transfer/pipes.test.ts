@@ -57,6 +57,22 @@ test('a truncated or empty pipe imports nothing', async () => {
   }
 })
 
+test('a backup with an erased checksum, or followed by another, is not called intact', async () => {
+  assert.match(
+    await shell(`{ head -c -8 ${backup}; head -c 8 /dev/zero; } | "$@" check -`, 1),
+    /checksum is wrong/,
+  )
+  assert.match(
+    await shell(`cat ${backup} ${backup} | "$@" check -`, 1),
+    /bytes follow the end of the RDB data/,
+  )
+})
+
+test('a URL that is mistaken for a file name is not printed', async () => {
+  for (const operand of [`' https://host/key?signature=secret'`, `'host:9000/key?signature=secret'`])
+    assert.doesNotMatch(await shell(`"$@" check ${operand}`, 2), /secret/)
+})
+
 test('an export fails if its reader exits', async () => {
   assert.match(
     await shell(`${EXPORT} | head -c 5`, 1),

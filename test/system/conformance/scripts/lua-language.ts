@@ -327,7 +327,7 @@ export const cases: Case[] = [
       table.insert(table, 1)
       setmetatable({}, {__newindex = _G}).a = 1
       =string, table, math, coroutine, bit, struct, cjson
-      local names = {}; for name in pairs(_G) do names[name] = name ~= '__redis__err__handler' or nil end; return names
+      local names = {}; for name in pairs(_G) do names[name] = name ~= '__redis__err__handler' and name ~= 'server' or nil end; return names
     `.map(evalAndShow),
   },
   {

@@ -63,7 +63,7 @@ const RESTORED: Readonly<Record<string, string>> = {
 
 // biome-ignore format: a case a line
 export const cases: readonly Case[] = [
-  { name: 'CONFIG GET takes patterns', run: [...DIRECTIVES.filter((name) => !['maxclients', 'client-query-buffer-limit'].includes(name)).map((name) => pairs(`CONFIG GET ${name}`)), 'CONFIG GET no-such-directive', pairs('CONFIG GET hash-max-listpack-*'), pairs('CONFIG GET MAXMEMORY'), pairs('CONFIG GET maxmemory maxmemory-policy maxmemory'), pairs('CONFIG GET maxmemory* no-such set-max-*'), typeOnly('CONFIG GET *'), 'CONFIG GET', 'config get hz', 'CONFIG GET maxmemor[xy]'] },
+  { name: 'CONFIG GET takes patterns', run: [...DIRECTIVES.filter((name) => !['maxclients', 'client-query-buffer-limit'].includes(name)).map((name) => pairs(`CONFIG GET ${name}`)), 'CONFIG GET no-such-directive', pairs('CONFIG GET hash-max-listpack-*'), pairs('CONFIG GET MAXMEMORY'), pairs('CONFIG GET maxmemory maxmemory-policy maxmemory'), pairs('CONFIG GET maxmemory-[ces]* no-such set-max-*'), typeOnly('CONFIG GET *'), 'CONFIG GET', 'config get hz', 'CONFIG GET maxmemor[xy]'] },
   ...SETTINGS.map(([name, values]) => ({
     name: `CONFIG SET ${name} takes good values and refuses bad ones in the same words`,
     run: [...values.flatMap((value) => [['CONFIG', 'SET', name, value], pairs(`CONFIG GET ${name}`)]), ignore(['CONFIG', 'SET', name, RESTORED[name] ?? '0']), 'DBSIZE'],

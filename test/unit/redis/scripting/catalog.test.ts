@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import * as fc from 'fast-check'
 import { Catalog, TOMBSTONES_MAX } from '../../../../src/redis/scripting/catalog.ts'
+import { NodeHarness } from '../commands/node-harness.ts'
 
 const newCatalog = (): Catalog => new Catalog({ onChanged() {} })
 
@@ -39,4 +40,13 @@ test('tombstones and the entries of peers are limited', () => {
   assert.equal(catalog.changedSince(0).length, TOMBSTONES_MAX)
   catalog.bytesMax = 2 ** 20
   assert.equal(catalog.merge({ name: 'large', version: 1, source: 'x'.repeat(2 ** 20) }), false)
+})
+
+test('scripts and libraries that were written for Valkey can call the library `server`', () => {
+  const harness = new NodeHarness()
+  const library =
+    "#!lua name=valkey\nserver.register_function('ping', function() return server.call('PING') end)"
+  assert.equal(harness.run('FUNCTION', 'LOAD', library), '$6\r\nvalkey\r\n')
+  assert.equal(harness.run('FCALL', 'ping', '0'), '+PONG\r\n')
+  assert.equal(harness.run('EVAL', "return server.call('PING')", '0'), '+PONG\r\n')
 })
