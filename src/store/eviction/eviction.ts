@@ -124,7 +124,7 @@ export class Eviction {
   }
 
   isOverLimit(): boolean {
-    return this.#isOver(1)
+    return this.#space.usedBytes() > this.#limitBytes()
   }
 
   /**
@@ -132,8 +132,17 @@ export class Eviction {
    * collections are freed first, as far as necessary.
    */
   isOverCeiling(): boolean {
-    while (this.#isOver(CEILING_RATIO)) if (!this.#space.entries.large.lazyFree.step()) return true
-    return false
+    return !this.tryFreeDeleted(this.#limitBytes() * CEILING_RATIO)
+  }
+
+  /**
+   * Frees deleted collections until usage is at most `bytes`, so that they never cause a write to be refused. Returns false if
+   * that is not enough.
+   */
+  tryFreeDeleted(bytes: number): boolean {
+    const space = this.#space
+    while (space.usedBytes() > bytes) if (!space.entries.large.lazyFree.step()) return false
+    return true
   }
 
   /**
@@ -209,7 +218,7 @@ export class Eviction {
    * reached. Returns false if memory is full and nothing can be evicted.
    */
   reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
-    if (!this.mayEvict) return this.#freeDeleted()
+    if (!this.mayEvict) return this.tryFreeDeleted(this.#targetBytes())
     this.#stopOvershoot()
     if (this.remote !== null && this.#space.usedBytes() > this.#targetBytes() * TOLERATED_RATIO)
       for (let done = 0; done < URGENT_EVICTIONS && this.#freeLocally(); done++);
@@ -235,19 +244,8 @@ export class Eviction {
     this.#toleratedBytes = space.usedBytes()
   }
 
-  /**
-   * Frees deleted collections until usage is within the limit, so they never cause a write to be refused. Returns false
-   * if memory is still full.
-   */
-  #freeDeleted(): boolean {
-    const { lazyFree } = this.#space.entries.large
-    while (lazyFree.step()) if (!this.isOverLimit()) return true
-    return false
-  }
-
-  #isOver(ratio: number): boolean {
-    const limit = this.settings.maxmemoryBytes
-    return limit !== 0 && this.#space.usedBytes() > limit * ratio
+  #limitBytes(): number {
+    return this.settings.maxmemoryBytes || Number.POSITIVE_INFINITY
   }
 
   /** Bytes above the limit that remain once other primaries have freed what they were asked to. */

@@ -91,15 +91,13 @@ export class MemoryLimits implements MemberMemory {
 
   /**
    * Whether the node stores the same keys as this one, and has memory for them once it has applied the log. If it has at least as
-   * much as this one, the local limit sees to that.
+   * much as this one, the local limit sees to that. Deleted collections do not count, so they are freed as far as necessary.
    */
   willHaveRoom(nodeId: NodeId): boolean {
-    const { eviction, shards, space } = this.#deps
+    const { eviction, shards } = this.#deps
     const maxmemory = this.#announced.get(nodeId)
     if (shards.sole === undefined || maxmemory === undefined) return false
-    if (maxmemory >= (eviction.settings.maxmemoryBytes || UNLIMITED)) return true
-    while (space.usedBytes() > maxmemory) if (!space.entries.large.lazyFree.step()) return false
-    return true
+    return maxmemory >= (eviction.settings.maxmemoryBytes || UNLIMITED) || eviction.tryFreeDeleted(maxmemory)
   }
 
   onTick(nowMs: number): void {
