@@ -97,6 +97,8 @@ const PENALTY_MS_MIN = 1000
 const PENALTY_MS_MAX = 64_000
 /** A larger divergence between the wall clock and the monotonic clock is treated as a clock step. */
 const CLOCK_STEP_MS = 50
+/** The first entry of a log, which precedes every grant. A visible index of 0 would mean that there are no holders. */
+const NOTHING_VISIBLE = 1
 
 export class GrantedLeases implements LeaseHolders {
   readonly limits = { readsPerWriteMin: 6, roundTripMsMax: 5, lagMsMax: 20 }
@@ -258,7 +260,7 @@ export class GrantedLeases implements LeaseHolders {
     let visibleIndex = this.#deps.logWriter.lastSentIndex
     for (const { acknowledged, id, isRevoked } of this.#holders) {
       if (id === peerId) continue
-      if (isRevoked) return 0
+      if (isRevoked) return NOTHING_VISIBLE
       visibleIndex = Math.min(visibleIndex, acknowledged)
     }
     return visibleIndex

@@ -13,7 +13,7 @@ export const ENVELOPE_BYTES = 33
 export interface Envelope {
   /** A reply is waiting for the ack of this append. */
   isAwaited: boolean
-  /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). */
+  /** All other lease holders have the entries up to this index (replication/leases/granted-leases.ts). 0 if there are no holders. */
   visibleIndex: number
 }
 

@@ -377,7 +377,7 @@ test('a client that has subscribed and read the old value under a lease gets a m
   assert.deepEqual(subscriber.inbox, ['changed'])
 })
 
-test("a client that has subscribed and read the old value under a dead primary's lease gets the message from its successor", () => {
+function readUnderLeaseOfDeadPrimary(isRevoked: boolean): void {
   const scene = new PubsubScene()
   const [primary, holder] = scene.dataNodes
   const { audience, mesh } = scene
@@ -391,6 +391,7 @@ test("a client that has subscribed and read the old value under a dead primary's
   scene.runFor(10)
   audience.stop()
   mesh.world.setLink(primary.address, holder.address, { latencyMsMin: 5000, latencyMsMax: 5000 })
+  if (isRevoked) primary.mesh.replication.grantedLeases.revokeAll()
   writer.send(['EVAL', "redis.call('SET', 'k', 'new') redis.call('PUBLISH', 'other', 'changed')", '0'])
   scene.runFor(30)
   subscriber.call('SUBSCRIBE other')
@@ -402,4 +403,10 @@ test("a client that has subscribed and read the old value under a dead primary's
     subscriber.state.isClosed || subscriber.replies.join().includes('changed'),
     'the message was skipped',
   )
-})
+}
+
+test("a client that has subscribed and read the old value under a dead primary's lease gets the message from its successor", () =>
+  readUnderLeaseOfDeadPrimary(false))
+
+test('the successor also sends that message if the lease was revoked, but its holder never learned of that', () =>
+  readUnderLeaseOfDeadPrimary(true))
