@@ -93,9 +93,10 @@ export class Subscriber {
   readonly connection: LocalConnection
   /** The IDs of the messages. */
   readonly inbox: string[] = []
-  /** When it sent its subscriptions, and when the last of them was confirmed. */
+  /** When it sent its subscriptions, and when each was confirmed. The shard channel's may take much longer. */
   requestedMs = Number.POSITIVE_INFINITY
   subscribedMs = Number.POSITIVE_INFINITY
+  shardSubscribedMs = Number.POSITIVE_INFINITY
 
   constructor(mesh: DataMesh, address: string, channel: string, isPattern: boolean) {
     this.address = address
@@ -105,7 +106,8 @@ export class Subscriber {
     this.connection.onMessage = ({ value }) => {
       const words = (value as Reply[]).map((item) => String(item.value))
       if (words[0]!.endsWith('message')) this.inbox.push(words.at(-1)!.trimEnd())
-      else if (words[0] === 'ssubscribe') this.subscribedMs = mesh.world.nowMs
+      else if (words[0] === 'ssubscribe') this.shardSubscribedMs = mesh.world.nowMs
+      else if (['subscribe', 'psubscribe'].includes(words[0]!)) this.subscribedMs = mesh.world.nowMs
     }
     const subscribe = (): void => {
       if (this.connection.state === 'connecting') return mesh.world.at(mesh.world.nowMs + 1, subscribe)
@@ -122,7 +124,7 @@ export class Subscriber {
   }
 
   get isSubscribed(): boolean {
-    return Number.isFinite(this.subscribedMs)
+    return Number.isFinite(this.shardSubscribedMs)
   }
 }
 
@@ -170,26 +172,28 @@ export class Audience {
     this.#isStopped = true
   }
 
-  /** Call once the messages have had time to arrive. */
-  check(): void {
+  /** Call once the messages have had time to arrive. A message may precede a subscription by as much as the clocks drift in an outage. */
+  check(driftMs = 0): void {
     for (const subscriber of this.subscribers) {
       const { address, channel, inbox } = subscriber
       const positions = new Map(inbox.map((id, at) => [id, at]))
       const repeated = inbox.find((id, at) => positions.get(id) !== at)
       assert.equal(repeated, undefined, `${address} got ${repeated} twice`)
       for (const publisher of this.publishers)
-        if (publisher.channel === channel) checkPair(publisher, subscriber, positions)
+        if (publisher.channel === channel) checkPair(publisher, subscriber, positions, driftMs)
     }
   }
 }
 
 /** A subscriber that was disconnected may have missed the last messages of a publisher, but none before one that it has got. */
 function checkPair(
-  { messages }: Publisher,
+  { kind, messages }: Publisher,
   subscriber: Subscriber,
   positions: ReadonlyMap<string, number>,
+  driftMs: number,
 ): void {
-  const { address, isConnected, requestedMs, subscribedMs } = subscriber
+  const { address, isConnected, requestedMs } = subscriber
+  const subscribedMs = kind === 'shard' ? subscriber.shardSubscribedMs : subscriber.subscribedMs
   let lastPosition = -1
   let missingId: string | undefined
   for (const { id, repliedMs, sentMs, state } of messages) {
@@ -203,7 +207,7 @@ function checkPair(
     }
     assert.equal(missingId, undefined, `${address} got ${message} without ${missingId}`)
     assert.ok(
-      repliedMs + CLOCK_RESOLUTION_MS >= requestedMs,
+      repliedMs + CLOCK_RESOLUTION_MS + driftMs >= requestedMs,
       `${address} got ${message}, but subscribed only at ${Math.round(requestedMs)}`,
     )
     assert.ok(position > lastPosition, `${address} got ${message} out of order`)

@@ -10,7 +10,8 @@
  *      the broadcaster appended it (message-times.ts). While replicas hold read leases, it is when they have the preceding writes.
  *      Otherwise a client could subscribe, read the old value of a key, and yet miss the message about its change.
  *   2. The broadcaster's replies to changes of subscriptions, and to requests to resume, are samples of its clock. They give
- *      the receiver an earliest and a latest time for the frame on its own clock.
+ *      the receiver an earliest and a latest time for the frame on its own clock. If the clocks drift apart, the error makes a frame
+ *      seem newer, because it is better to deliver an early message than to lose one.
  *   3. A subscriber gets a message that was certainly published after its request. It skips one that was certainly published
  *      before its reply. Otherwise it is disconnected, because either choice could be wrong.
  *   4. That does not happen if the broadcaster has confirmed the subscription, because that sample lies between the request and the

@@ -6,6 +6,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { MESSAGE_BACKLOG_MS } from '../../../../src/runtime/scheduling/timings.ts'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
@@ -24,6 +25,8 @@ const CHANNELS = ['news', 'sport']
 const BRIDGED_OUTAGE_MS = 10_000
 /** Longer than a subscriber can be kept waiting for a broadcaster. */
 const SETTLE_MS = 17_000
+/** With every Nth seed, the monotonic clocks drift apart as fast as the fault model allows. */
+const [DRIFT_EVERY, CLOCK_RATE_SPREAD] = [2, 0.02]
 
 class Run {
   readonly scene: Scene
@@ -32,13 +35,16 @@ class Run {
   readonly random: SimulatedRandom
   /** This node has no publishers, and so broadcasts nothing unless it is the primary of slot 0. */
   readonly quietNode: number
+  readonly clockRateSpread: number
   readonly history: string[] = []
 
   constructor(seed: number) {
     const random = (this.random = new SimulatedRandom(seed))
     const placement = random.chance(0.5) ? 'single-primary' : 'sharded'
     const appendonly = random.chance(0.2) ? 'yes' : 'no'
-    this.scene = new Scene({ seed, size: 3 + random.below(4), directives: { placement, appendonly } })
+    const size = 3 + random.below(4)
+    const clockRateSpread = (this.clockRateSpread = seed % DRIFT_EVERY === 0 ? CLOCK_RATE_SPREAD : 0)
+    this.scene = new Scene({ seed, size, clockRateSpread, directives: { placement, appendonly } })
     this.history.push(`${this.scene.mesh.size} nodes, ${placement}, appendonly ${appendonly}`)
     this.edges = new EdgeNodes(this.scene.mesh, 2)
     this.audience = new Audience(this.scene.mesh)
@@ -206,7 +212,7 @@ for (let seed = firstSeed; seed < firstSeed + Number(process.env.RUNS ?? sized(2
       }
       audience.stop()
       scene.runFor(2000)
-      audience.check()
+      audience.check(2 * run.clockRateSpread * MESSAGE_BACKLOG_MS)
       assert.ok(audience.subscribers.some(({ inbox }) => inbox.length > 0))
       assert.deepEqual([...scene.mesh.faults, ...run.edges.faults], [])
     } catch (error) {
