@@ -32,10 +32,9 @@ export const cacheManager: Library = {
       assert.equal(await first.wrap(fixture.name, () => 'computed'), 'computed')
       assert.equal(await second.wrap(fixture.name, () => 'computed again'), 'computed')
       const client = fixture.ioredis()
-      const [key] = await client.keys(`keyv:*:${fixture.name}`)
-      assert.ok(key)
+      assert.equal(await client.exists(fixture.name), 1)
       await first.set(fixture.name, 'short-lived', 100)
-      await waitUntil('the key has expired', async () => (await client.exists(key)) === 0)
+      await waitUntil('the key has expired', async () => (await client.exists(fixture.name)) === 0)
     },
     async clear(fixture) {
       const [first, second] = caches(fixture, { namespace: fixture.name })
