@@ -322,8 +322,8 @@ export class MeshReadiness {
     this.#report()
     this.#hasReportedSinceTick = false
     this.#lastServingMs ??= nowMs
-    // A node that gossip has removed goes on serving if it reaches most voters.
-    const isTakingPart = (members.isUp && members.hasCaughtUp) || (members.isDowned && this.isServing)
+    // A node that gossip has removed, or has not admitted yet, serves if it reaches most voters.
+    const isTakingPart = members.isUp ? members.hasCaughtUp : members.isDowned || this.isReady
     if (isTakingPart && !this.#slots().isStalled && this.isServing) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''

@@ -404,3 +404,19 @@ test('a restarted node logs the keys that it has fetched, although its sync ends
   scene.assertHealed()
   assert.ok(scene.logLines.some((line) => /this node has joined.*it fetched 500 keys/.test(line)))
 })
+
+test('a restarted node that serves before gossip has admitted it does not log that it is not serving', () => {
+  const scene = new Scene()
+  const [primary, restarted] = scene.roles
+  scene.drain(restarted)
+  scene.mesh.start(restarted)
+  scene.awaitReady(restarted)
+  scene.mesh.crash(primary, false)
+  scene.runFor(10_000)
+  assert.equal(scene.nodeAt(restarted).mesh.members.isUp, false)
+  assert.equal(scene.call(restarted, 'SET key value'), '+OK')
+  assert.deepEqual(
+    scene.logLines.filter((line) => line.includes('is not serving')),
+    [],
+  )
+})
