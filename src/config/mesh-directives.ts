@@ -146,6 +146,13 @@ export const meshDirectives = [
     doc: 'Whether to redirect clients when another node is the primary of a key. With `never`, this node forwards the request and returns the reply. With `moved`, it returns a -MOVED redirect, as Redis Cluster does.',
   },
   {
+    name: 'client-handoff',
+    type: 'bool',
+    default: 'no',
+    isMutable: true,
+    doc: 'Whether a node that shuts down sends its clients the address of another node. Clients keep that address, so leave this off if they connect through a load balancer or a DNS name for all nodes.',
+  },
+  {
     name: 'command-scope',
     type: 'enum',
     values: ['mesh', 'node'],

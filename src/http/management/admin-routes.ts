@@ -78,7 +78,7 @@ const join = operation('POST', '/cluster/join', 'admin', {
 })
 
 const drain = operation('POST', '/cluster/drain', 'admin', {
-  summary: 'Drains a node: it redirects its clients, hands over its keys and stops, as on SIGTERM',
+  summary: 'Drains a node: it hands over its keys and stops, as on SIGTERM',
   input: TARGET,
   output: DEPARTURE,
   run: (context, target, done, { head }) =>

@@ -3,8 +3,13 @@
  * Cloud; node-redis, ioredis, redis-py, go-redis and Lettuce do so automatically. They receive `MOVING <sequence>
  * <seconds> <host:port>`, connect to that address, wait for pending replies, and close the old connection.
  *
+ * They also replace their configured address by that one, for good. If it was that of a load balancer or a DNS name for all nodes, they
+ * would then fail together with a single node. A node cannot tell which address a client has used, so it names another node only with
+ * `client-handoff yes`. A client that asks for no address is always notified, and reconnects to its own.
+ *
  * This node waits only for clients that were notified, and does not close any connection itself.
  */
+import type { Config } from '../../config/index.ts'
 import type { Clock } from '../../runtime/scheduling/clock.ts'
 import { hostIn, hostOf, isLoopbackHost, portOf } from './announced-address.ts'
 import type { Clients } from './clients.ts'
@@ -24,6 +29,7 @@ export interface HandoffPorts extends Pick<Clock, 'wallMs'> {
 
 export class ClientHandoff {
   readonly #clients: Clients
+  readonly #config: Config
   readonly #mesh: () => MeshInterface
   readonly #ports: HandoffPorts
   readonly #notified = new Map<Session, number>()
@@ -32,8 +38,9 @@ export class ClientHandoff {
   #roundRobinIndex = 0
   #sequence = 0
 
-  constructor(clients: Clients, mesh: () => MeshInterface, ports: HandoffPorts) {
+  constructor(clients: Clients, config: Config, mesh: () => MeshInterface, ports: HandoffPorts) {
     this.#clients = clients
+    this.#config = config
     this.#mesh = mesh
     this.#ports = ports
   }
@@ -94,6 +101,7 @@ export class ClientHandoff {
 
   /** Distributes clients round-robin over the remaining nodes, preferring those in this node's data center. */
   #endpointFor(session: Session, wanted: MovingEndpoint): string | undefined {
+    if (!this.#config.is('client-handoff')) return undefined
     const nodes = this.#mesh().nodes()
     const staying = nodes.filter(
       (node) => isHandoffTarget(node, session) && endpointOf(node, session, wanted) !== undefined,

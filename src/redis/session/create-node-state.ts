@@ -86,7 +86,7 @@ export function createNodeState(
     clients,
     memory: createMemoryBudget(config, log, ports, connectionStats),
     users: new Users(config, commands, (path) => ports.readFile(path)),
-    handoff: new ClientHandoff(clients, () => state.mesh, ports),
+    handoff: new ClientHandoff(clients, config, () => state.mesh, ports),
     waiters: new Waiters(space, ports),
     watches: new Watches(space),
     tracking: new Tracking(space, clients, channels),

@@ -25,7 +25,7 @@ test('cluster clients and handed-off clients find nodes behind mapped ports', {
     const announced = ['--cluster-announce-ip', host, '--cluster-announce-port', String(FIRST_PORT + i)]
     return [...announced, '--advertise', namespaces.place(i).host]
   })
-  const flags = ['--mesh-secret', PASSWORD, '--protected-mode', 'no']
+  const flags = ['--mesh-secret', PASSWORD, '--protected-mode', 'no', '--client-handoff', 'yes']
   try {
     const mesh = await MeshProcesses.start(NODES, [...SHARDED_FLAGS, ...flags], ownFlags, {}, (index) =>
       namespaces.place(index),

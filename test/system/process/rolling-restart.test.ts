@@ -43,6 +43,7 @@ async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promis
   const errors: string[] = []
   client.on('error', (error: Error) => errors.push(`event: ${error.message}`))
   await client.connect()
+  await client.configSet('client-handoff', 'yes')
   const keys: string[] = []
   let isOver = false
   const write = async (_: unknown, loop: number): Promise<void> => {
@@ -82,7 +83,7 @@ test(
   'ioredis 6 is handed off during a rolling restart, and its counter is exact',
   { timeout: 180_000 },
   (context) =>
-    withMesh(3, [], async (mesh) => {
+    withMesh(3, ['--client-handoff', 'yes'], async (mesh) => {
       const client = new Redis(mesh.at(0).port, '127.0.0.1')
       context.after(() => client.disconnect())
       // ioredis cannot move a connection that is still in its handshake.

@@ -134,6 +134,7 @@ test('MOVING and +switch-master give TLS or plaintext ports to match the client'
     ...optionsOf(nodeFiles),
     placement: 'single-primary',
     sentinelMasterNames: ['m'],
+    clientHandoff: true,
   })
   t.after(() => own.close())
   const [leaving, ...staying] = await byRank(own.nodes)

@@ -11,6 +11,7 @@ const ENABLE = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
 
 function meshWorld(...others: readonly NodeInfo[]): SessionHarness {
   const world = new SessionHarness()
+  world.settings['client-handoff'] = 'yes'
   world.node.mesh = meshOf([member('a'), ...others], [])
   return world
 }
@@ -76,7 +77,7 @@ test('a client that requests host names gets one, and a client that requests no 
 })
 
 test('nodes in the same data center are preferred', () => {
-  const world = new SessionHarness()
+  const world = meshWorld()
   const [far, near] = [member('b', { roles: ['dc-east'] }), member('c', { roles: ['dc-west'] })]
   world.node.mesh = meshOf([member('a', { roles: ['dc-west'] }), far, near], [])
   const clients = [modern(world), modern(world)]
@@ -125,4 +126,15 @@ test('an invalid endpoint type is refused', () => {
   ]) {
     assert.equal(client.request(`CLIENT MAINT_NOTIFICATIONS ${args}`), '-ERR syntax error')
   }
+})
+
+test('without client-handoff, only the clients that keep their own address are notified', () => {
+  const world = meshWorld(member('b'))
+  world.settings['client-handoff'] = ''
+  const [redirected, free] = [modern(world), modern(world)]
+  redirected.request(`${ENABLE} internal-ip`)
+  free.request(`${ENABLE} none`)
+  assert.equal(world.node.handoff.begin(), 1)
+  assert.equal(redirected.read(), '')
+  assert.match(free.read(), /MOVING/)
 })

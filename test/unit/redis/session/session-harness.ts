@@ -223,7 +223,7 @@ export class SessionHarness {
       space,
       channels,
       clients,
-      handoff: new ClientHandoff(clients, () => this.node.mesh, ports),
+      handoff: new ClientHandoff(clients, config, () => this.node.mesh, ports),
       waiters: new Waiters(space, ports),
       watches: new Watches(space),
       monitors: new Monitors(),
