@@ -147,6 +147,8 @@ function handleLinkVerb(
 ): string {
   if (isVerb(verbs.failure, spec, fields)) exchange.onFailure(correlation, ...fields)
   else if (isVerb(verbs.mesh, spec, fields)) link.onMesh(fields)
+  // An acceptor that refuses the dialer's mesh sends its welcome first, so the dialer may already consider the link up.
+  else if (isVerb(verbs.refusal, spec, fields)) link.onHandshakeFrame(spec.number, fields, EMPTY_BODY)
   else if (isVerb(verbs.fencingToken, spec, fields)) {
     const [generation, peerMs] = fields
     link.fencing.onToken(generation, peerMs, exchange.context.ports.monotonicMs())

@@ -8,7 +8,7 @@ import { slabBytes } from '../../../resp/index.ts'
 import type { LinkLimits, Outcome } from '../../../src/transport/link-ports.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { RawPeer } from './raw-peer.ts'
-import { TransportHarness } from './transport-harness.ts'
+import { ANY_MESH, TransportHarness } from './transport-harness.ts'
 
 const body = Buffer.from('hello')
 
@@ -376,4 +376,16 @@ test('garbage after the handshake only closes the link', () => {
     world.run(100)
     assert.deepEqual(node.faultsSeen, [])
   }
+})
+
+test('a refusal that follows the welcome closes the link, and is not reported as a malformed frame', () => {
+  const world = new TransportHarness()
+  const a = world.node('a')
+  world.node('b', { meshes: { ...ANY_MESH, admits: () => false } })
+  world.connectAll()
+  a.pool.to('b')
+  world.run(10)
+  assert.equal(a.pool.isUp('b'), false)
+  assert.doesNotMatch(a.logLines.join('\n'), /malformed/)
+  assert.match(a.logLines.join('\n'), /b.* has refused this node/)
 })

@@ -18,6 +18,7 @@ import type { MeshPorts } from '../../../src/transport/wires.ts'
 import { type InProcessHooks, InProcessNetwork } from '../../support/in-process-wires.ts'
 
 export interface NodeOptions {
+  readonly meshes?: typeof ANY_MESH
   isEdge?: boolean
   secret?: string
   keys?: MeshKeys
@@ -168,6 +169,7 @@ export class MeshNode {
       ...(options.limits === undefined ? {} : { limits: options.limits }),
       ...(options.linkLimits === undefined ? {} : { linkLimits: options.linkLimits }),
       ...openPoolOptions(options.pausableMs ?? ports.monotonicMs),
+      meshes: options.meshes ?? ANY_MESH,
       hasHeartbeat: () => options.isBeating?.() ?? false,
       wake: () => harness.clock.after(0, () => this.pool.flush()),
       onFault: (error) => void this.faultsSeen.push(error),
