@@ -1,6 +1,6 @@
 /**
  * Redirects clients to other nodes before this node leaves. Clients opt in with CLIENT MAINT_NOTIFICATIONS, as in Redis
- * Cloud; node-redis, ioredis, redis-py, go-redis and Lettuce do so automatically. They receive `MOVING <sequence>
+ * Cloud; ioredis, redis-py, go-redis and Lettuce do so automatically. They receive `MOVING <sequence>
  * <seconds> <host:port>`, connect to that address, wait for pending replies, and close the old connection.
  *
  * They also replace their configured address by that one, for good. If it was that of a load balancer or a DNS name for all nodes, they
@@ -20,8 +20,13 @@ import type { MovingEndpoint, Session } from './session.ts'
 const WAIT_SECONDS_MAX = 3
 /** Some libraries check idle connections only at their next use: do not wait for a client that has been silent for this long. */
 const IDLE_MS = 1000
-/** node-redis takes the text before the first colon as the host, so IPv6 addresses do not work. */
+/** The protocol does not say how to write an IPv6 address, and some clients split it at the first colon. */
 const HAS_COLON = /:/
+/**
+ * node-redis opts in too, but cannot move safely as of 6.4. It forgets the selected database, keeps a cache that nobody invalidates,
+ * and hangs for good when it next loses its connection. An ordinary reconnection has none of these problems.
+ */
+const NODE_REDIS = 'node-redis'
 
 export interface HandoffPorts extends Pick<Clock, 'wallMs'> {
   random32(): number
@@ -84,9 +89,10 @@ export class ClientHandoff {
   }
 
   #notify(session: Session): void {
-    const { movingEndpoint, subscriptions, writer } = session
-    // node-redis loses its subscriptions when it moves. It restores them when the connection is closed instead.
-    if (movingEndpoint === undefined || writer.protocol === 2 || subscriptions !== null) return
+    const { libName, movingEndpoint, subscriptions, writer } = session
+    if (movingEndpoint === undefined || writer.protocol === 2 || libName.startsWith(NODE_REDIS)) return
+    // A subscriber could miss messages while it moves, and must learn of that by a disconnect.
+    if (subscriptions !== null) return
     const endpoint = movingEndpoint === 'nothing' ? undefined : this.#endpointFor(session, movingEndpoint)
     if (endpoint === undefined && movingEndpoint !== 'nothing') return
     writer.push(4)

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Cluster } from 'ioredis'
-import { createClient, createCluster } from 'redis'
+import { Cluster, Redis } from 'ioredis'
+import { createCluster } from 'redis'
 import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { namespacesFor } from './namespaces.ts'
 
@@ -62,10 +62,10 @@ async function clusterClients(host: string): Promise<void> {
 }
 
 async function movingClient(mesh: MeshProcesses, host: string): Promise<void> {
-  const client = createClient({ url: `redis://${host}:${FIRST_PORT}` })
+  const client = new Redis(FIRST_PORT, host)
   const errors: unknown[] = []
   client.on('error', (error) => errors.push(error))
-  await client.connect()
+  await client.ping()
   try {
     const { server } = mesh.at(0)
     const exit = server.stop()
@@ -75,6 +75,6 @@ async function movingClient(mesh: MeshProcesses, host: string): Promise<void> {
     assert.equal(await client.get('counter'), String(count))
     assert.deepEqual(errors, [])
   } finally {
-    client.destroy()
+    client.disconnect()
   }
 }

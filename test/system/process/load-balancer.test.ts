@@ -13,6 +13,7 @@ import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, withMesh } from '../../support/mesh-processes.ts'
 
 const TIMEOUT = { timeout: 120_000 }
+const NO_ENDPOINT = { maintEndpointType: 'none' } as const
 
 interface Client {
   call(...command: [string, ...string[]]): Promise<unknown>
@@ -20,11 +21,7 @@ interface Client {
   readonly disruptions: string[]
 }
 
-type Connect = (
-  context: TestContext,
-  port: number,
-  options?: { maintEndpointType: 'none' },
-) => Promise<Client>
+type Connect = (context: TestContext, port: number, options?: typeof NO_ENDPOINT) => Promise<Client>
 
 const LIBRARIES: Record<string, Connect> = {
   async ioredis(context, port, options) {
@@ -73,7 +70,13 @@ async function nodePortOf(client: Client): Promise<number> {
   return Number(/^tcp_port:(\d+)/m.exec(String(await client.call('INFO', 'server')))![1])
 }
 
-for (const [name, connectTo] of Object.entries(LIBRARIES)) {
+const CLIENTS: Record<string, Connect> = {
+  ...LIBRARIES,
+  'node-redis with the endpoint type none': (context, port) =>
+    LIBRARIES['node-redis']!(context, port, NO_ENDPOINT),
+}
+
+for (const [name, connectTo] of Object.entries(CLIENTS)) {
   test(
     `a client keeps the address of its load balancer in a planned restart, and so survives a later crash: ${name}`,
     TIMEOUT,
@@ -102,18 +105,17 @@ for (const [name, connectTo] of Object.entries(LIBRARIES)) {
         })
       }),
   )
-
-  test(
-    `with the endpoint type none, a client moves through its load balancer without an error: ${name}`,
-    TIMEOUT,
-    (context) =>
-      withMesh(3, [], async (mesh) => {
-        const backends = [...mesh.members]
-        const port = await startBalancer(context, backends)
-        const client = await connectTo(context, port, { maintEndpointType: 'none' })
-        const count = await incrementUntil(client, backends.shift()!.server.stop())
-        assert.deepEqual(client.disruptions, [])
-        assert.equal(await client.call('GET', 'counter'), String(count))
-      }),
-  )
 }
+
+test(
+  'with the endpoint type none, ioredis moves through its load balancer without an error',
+  TIMEOUT,
+  (context) =>
+    withMesh(3, [], async (mesh) => {
+      const backends = [...mesh.members]
+      const client = await LIBRARIES.ioredis!(context, await startBalancer(context, backends), NO_ENDPOINT)
+      const count = await incrementUntil(client, backends.shift()!.server.stop())
+      assert.deepEqual(client.disruptions, [])
+      assert.equal(await client.call('GET', 'counter'), String(count))
+    }),
+)

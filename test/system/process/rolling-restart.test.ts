@@ -1,5 +1,5 @@
 /*
- * Three nodes are restarted one after the other while standard clients that know one address use them. An application
+ * Three nodes are restarted one after the other while a standard client that knows one address uses them. An application
  * counts its acknowledged increments, and the counter must match.
  */
 import assert from 'node:assert/strict'
@@ -39,11 +39,11 @@ async function restartAll(mesh: MeshProcesses): Promise<void> {
 
 /** Runs `work` while an application writes through the first node. It must see no error, and lose no write. */
 async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promise<void> {
-  const client = createClient({ url: `redis://127.0.0.1:${mesh.at(0).port}` })
+  const client = new Redis(mesh.at(0).port, '127.0.0.1')
   const errors: string[] = []
-  client.on('error', (error: Error) => errors.push(`event: ${error.message}`))
-  await client.connect()
-  await client.configSet('client-handoff', 'yes')
+  client.on('error', (error) => errors.push(`event: ${error.message}`))
+  client.on('reconnecting', () => errors.push('the connection was lost'))
+  await client.config('SET', 'client-handoff', 'yes')
   const keys: string[] = []
   let isOver = false
   const write = async (_: unknown, loop: number): Promise<void> => {
@@ -69,41 +69,14 @@ async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promis
     assert.equal(await client.exists(keys), keys.length)
   } finally {
     isOver = true
-    client.destroy()
+    client.disconnect()
   }
 }
 
 test(
-  'node-redis 6 sees no error during a rolling restart, and its counter is exact',
+  'with client-handoff, ioredis sees no error during a rolling restart, and its counter is exact',
   { timeout: 180_000 },
   () => withMesh(3, [], (mesh) => underLoad(mesh, () => restartAll(mesh))),
-)
-
-test(
-  'ioredis 6 is handed off during a rolling restart, and its counter is exact',
-  { timeout: 180_000 },
-  (context) =>
-    withMesh(3, ['--client-handoff', 'yes'], async (mesh) => {
-      const client = new Redis(mesh.at(0).port, '127.0.0.1')
-      context.after(() => client.disconnect())
-      // ioredis cannot move a connection that is still in its handshake.
-      await client.ping()
-      const disruptions: string[] = []
-      client.on('error', (error) => disruptions.push(error.message))
-      client.on('reconnecting', () => disruptions.push('the connection was lost'))
-      let acknowledged = 0
-      let isOver = false
-      const increment = async (): Promise<void> => {
-        while (!isOver) {
-          await client.incr('counter')
-          acknowledged++
-        }
-      }
-      const loops = Promise.all(Array.from({ length: LOOPS }, increment))
-      await Promise.all([loops, restartAll(mesh).finally(() => (isOver = true))])
-      assert.deepEqual(disruptions, [])
-      assert.equal(await client.get('counter'), String(acknowledged))
-    }),
 )
 
 /** A write and a read command for each kind of state that a node persists. */

@@ -39,7 +39,7 @@ test('clients that requested notifications are distributed among the remaining n
   assert.equal(old.read() + silent.read(), '')
 })
 
-test('no client is sent to a node that is leaving, not ready or unreachable, or whose address node-redis cannot parse', () => {
+test('no client is sent to a node that is leaving, not ready or unreachable, or whose address it may not be able to parse', () => {
   const bad: Partial<NodeInfo>[] = [
     { status: 'leaving' },
     { health: 'loading' },
