@@ -5,7 +5,7 @@
  *
  * They also replace their configured address by that one, for good. If it was that of a load balancer or a DNS name for all nodes, they
  * would then fail together with a single node. A node cannot tell which address a client has used, so it names another node only with
- * `client-handoff yes`. A client that asks for no address is always notified, and reconnects to its own.
+ * `client-handoff yes`. A client that asks for no address is notified without it, and reconnects to its own.
  *
  * This node waits only for clients that were notified, and does not close any connection itself.
  */
