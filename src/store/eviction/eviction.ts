@@ -123,8 +123,13 @@ export class Eviction {
     this.#backoffUntilMs = 0
   }
 
+  /** `maxmemory`, or Infinity if there is none. */
+  get limitBytes(): number {
+    return this.settings.maxmemoryBytes || Number.POSITIVE_INFINITY
+  }
+
   isOverLimit(): boolean {
-    return this.#space.usedBytes() > this.#limitBytes()
+    return this.#space.usedBytes() > this.limitBytes
   }
 
   /**
@@ -132,7 +137,7 @@ export class Eviction {
    * collections are freed first, as far as necessary.
    */
   isOverCeiling(): boolean {
-    return !this.tryFreeDeleted(this.#limitBytes() * CEILING_RATIO)
+    return !this.tryFreeDeleted(this.limitBytes * CEILING_RATIO)
   }
 
   /**
@@ -242,10 +247,6 @@ export class Eviction {
     const bytesMax = Math.max(withOvershoot(this.#targetBytes()), this.#toleratedBytes)
     while (space.usedBytes() > bytesMax && this.#freeLocally());
     this.#toleratedBytes = space.usedBytes()
-  }
-
-  #limitBytes(): number {
-    return this.settings.maxmemoryBytes || Number.POSITIVE_INFINITY
   }
 
   /** Bytes above the limit that remain once other primaries have freed what they were asked to. */

@@ -31,6 +31,9 @@ const TIGHT_FLOW_EVERY = 4
 /** Some of those seeds also treat all peers as distant, so that faults hit clients with several fetches in flight. */
 const DISTANT_FLOW_EVERY = 20
 
+/** The most that a monotonic clock may run too fast or too slow. Read leases and freshness proofs must tolerate it. */
+export const CLOCK_RATE_SPREAD = 0.02
+
 export interface DataMeshOptions {
   readonly seed: number
   readonly size: number

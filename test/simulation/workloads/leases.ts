@@ -15,7 +15,7 @@ import { checkHistory } from '../checkers/check-history.ts'
 import { byKey, formatOperation, type Operation, wasRolledBack } from '../checkers/history.ts'
 import { readOf } from '../checkers/models.ts'
 import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../faults/random-faults.ts'
-import type { DataMesh } from '../harness/data-mesh.ts'
+import { CLOCK_RATE_SPREAD, type DataMesh } from '../harness/data-mesh.ts'
 import type { DataNode } from '../harness/data-node.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { Request, Workload } from './workload.ts'
@@ -25,8 +25,6 @@ const CHAOS_MS = 8000
 /** Leases are short, so faults must be short too in order to begin and end within one. */
 const BRIEF: Pacing = { gapMsMax: 1200, durationMsMin: 20, durationMsMax: 4000, pauseMsMax: 3000 }
 const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'busy', 'frames', 'switch']
-/** The clock rate difference that held-leases.ts tolerates. */
-const CLOCK_RATE_SPREAD = 0.02
 const KEYS = ['r1', 'd1', 'm1', 'c1', 'c2']
 /** How long after a failover the old primary may still expose a write that will be lost. */
 const FAILOVER_MS = 3000

@@ -97,7 +97,7 @@ export class MemoryLimits implements MemberMemory {
     const { eviction, shards } = this.#deps
     const maxmemory = this.#announced.get(nodeId)
     if (shards.sole === undefined || maxmemory === undefined) return false
-    return maxmemory >= (eviction.settings.maxmemoryBytes || UNLIMITED) || eviction.tryFreeDeleted(maxmemory)
+    return maxmemory >= eviction.limitBytes || eviction.tryFreeDeleted(maxmemory)
   }
 
   onTick(nowMs: number): void {
@@ -123,7 +123,7 @@ export class MemoryLimits implements MemberMemory {
   #isSmaller(nodeId: NodeId): boolean {
     const { eviction } = this.#deps
     const maxmemory = this.#announced.get(nodeId) ?? UNLIMITED
-    return maxmemory < (eviction.settings.maxmemoryBytes || UNLIMITED) && eviction.mayEvict
+    return maxmemory < eviction.limitBytes && eviction.mayEvict
   }
 
   /** The usage of this node at which the smaller node is full. */

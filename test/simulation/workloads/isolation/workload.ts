@@ -11,7 +11,7 @@ import type { Anomaly } from '../../checkers/isolation/transaction.ts'
 import { PADDING, paddingWrite, RESIZED_CACHE } from '../../faults/memory-changes.ts'
 import { RandomFaults } from '../../faults/random-faults.ts'
 import type { ClientOptions, DataClient, Level } from '../../harness/data-client.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
+import { CLOCK_RATE_SPREAD, type DataMesh } from '../../harness/data-mesh.ts'
 import { drawPlacement } from '../../harness/run-configuration.ts'
 import { type AddClient, type RunOptions, type RunReport, runData } from '../data.ts'
 import type { Request, Workload } from '../workload.ts'
@@ -33,7 +33,7 @@ const SPONTANEOUS_BURST_SHARE = 0.02
 const REPORTED_PER_KIND_MAX = 2
 const FINAL_READS_MS = 60_000
 /** With every Nth seed, the monotonic clocks drift apart as fast as the fault model allows. */
-const [DRIFT_EVERY, CLOCK_RATE_SPREAD] = [3, 0.02]
+const DRIFT_EVERY = 3
 
 /** Padding keeps the memory full. The keys without a TTL, including the large one, always fit. */
 const MAXMEMORY_BYTES = 1_440_000

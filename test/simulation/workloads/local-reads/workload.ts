@@ -5,7 +5,7 @@
 import { SimulatedRandom } from '../../../support/simulated-random.ts'
 import { checkLocalReads } from '../../checkers/local-reads-checker.ts'
 import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from '../../faults/random-faults.ts'
-import type { DataMesh } from '../../harness/data-mesh.ts'
+import { CLOCK_RATE_SPREAD, type DataMesh } from '../../harness/data-mesh.ts'
 import type { DataNode } from '../../harness/data-node.ts'
 import { EdgeNodes } from '../../harness/edge-nodes.ts'
 import { BALANCER_POLICIES, LoadBalancer } from '../../harness/load-balancer.ts'
@@ -24,8 +24,6 @@ const SETUP_SALT = -40
 const CHAOS_MS = 7000
 const PACING: Pacing = { gapMsMax: 2000, durationMsMin: 20, durationMsMax: 3000, pauseMsMax: 2500 }
 const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'failover', 'busy', 'frames', 'switch']
-/** The clock rate error that a freshness proof tolerates. */
-const CLOCK_RATE_SPREAD = 0.02
 const BOUNDS_MS = [300, 500, 1000, 3000, 60_000]
 const ROUND_TRIPS_MS = [2, 20, 80, 80]
 const WRITE_SHARES = [0.02, 0.04, 0.08]

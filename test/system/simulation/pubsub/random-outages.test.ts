@@ -9,6 +9,7 @@ import test from 'node:test'
 import { MESSAGE_BACKLOG_MS } from '../../../../src/runtime/scheduling/timings.ts'
 import { Scene } from '../../../simulation/fixtures/raft-scene.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
+import { CLOCK_RATE_SPREAD } from '../../../simulation/harness/data-mesh.ts'
 import { EdgeNodes } from '../../../simulation/harness/edge-nodes.ts'
 import {
   Audience,
@@ -26,7 +27,7 @@ const BRIDGED_OUTAGE_MS = 10_000
 /** Longer than a subscriber can be kept waiting for a broadcaster. */
 const SETTLE_MS = 17_000
 /** With every Nth seed, the monotonic clocks drift apart as fast as the fault model allows. */
-const [DRIFT_EVERY, CLOCK_RATE_SPREAD] = [2, 0.02]
+const DRIFT_EVERY = 2
 
 class Run {
   readonly scene: Scene
