@@ -32,6 +32,8 @@ export interface Broadcaster {
    * Returns true if the message must wait. The broadcaster then delivers it to the subscribers on this node too.
    */
   publish(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
+  /** Called once a PUBLISH that is not part of a write has its reply. */
+  onReplied(session: Session): void
   /** Drops the logged messages of the running request, which is being rolled back. */
   discardDeferred(): void
   /** Broadcasts a keyspace event, which the subscribers on this node have already received. No client is throttled. */

@@ -5,9 +5,14 @@
 import type { ByteWriter } from '../../../store/byte-writer.ts'
 import type { OpenBatch } from './open-batch.ts'
 import type { PendingMessagesDeps } from './pending-messages.ts'
+import type { ReceiptWriter } from './receipts.ts'
+
+/** If no write makes an entry, this many bytes of receipts make one. */
+export const WAITING_RECEIPT_BYTES_MAX = 64 * 1024
 
 export interface BatchSource {
   readonly batches: readonly OpenBatch[]
+  readonly hasTouched: boolean
   readonly requestBatch: OpenBatch | undefined
   readonly soleBatch: OpenBatch | undefined
   touch(batch: OpenBatch): void
@@ -47,6 +52,21 @@ export class LoggedMessages {
     this.#wake()
     if (this.#last?.messages.hasPending !== true) this.#last = batch
     return out
+  }
+
+  /**
+   * Returns where to record the receipt of a plain PUBLISH that has just run, or null if it gets none here. The receipt only has to
+   * precede the client's next write (routing/forwarding/resolver.ts), so it waits for the next entry, and the reply waits for neither.
+   */
+  receiptWriter(): ReceiptWriter | null {
+    const batch = this.#writer.soleBatch
+    // A message that has joined the open batch gets its receipt like any write.
+    if (batch === undefined || this.#writer.hasTouched || !batch.messages.mayAppend) return null
+    if (batch.receipts.out.length >= WAITING_RECEIPT_BYTES_MAX) {
+      batch.isRequired = true
+      this.#wake()
+    }
+    return batch.receipts
   }
 
   /** Drops the logged messages of the running request. */

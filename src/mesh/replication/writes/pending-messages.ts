@@ -89,13 +89,17 @@ export class PendingMessages {
     return this.#requestStart !== -1
   }
 
+  get mayAppend(): boolean {
+    return mayWrite(this.#role()) && !this.#deps.isUnlogged()
+  }
+
   hasRoomFor(bytes: number): boolean {
     return this.out.length === 0 || this.out.length + bytes <= OPEN_BYTES_MAX
   }
 
   writerFor(isLogged: boolean, bytes: number): ByteWriter | null {
     const { out } = this
-    if (isLogged && this.#mayAppend()) return this.#joinOpenBatch()
+    if (isLogged && this.mayAppend) return this.#joinOpenBatch()
     const last = this.#queue.at(-1)
     if (last === undefined && out.length === 0) return null
     if (this.#isStalled() || this.#followerBytes + out.length + bytes > FOLLOWER_BYTES_MAX) {
@@ -202,10 +206,6 @@ export class PendingMessages {
   #drop(): void {
     this.#releaseFollowers()
     this.#queue = []
-  }
-
-  #mayAppend(): boolean {
-    return mayWrite(this.#role()) && !this.#deps.isUnlogged()
   }
 
   #positionAt(index: number): MessagePosition {

@@ -731,7 +731,9 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
-    if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
+    const client = clientOf(item.clientFlags)
+    // The error must follow the disconnection, or the client would report it instead of repeating the request.
+    if (this.#disconnected.has(client)) this.order.afterReplies(client, () => this.#fail(item, UNREACHABLE))
     else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide(item, raw)) this.#add(peerId, item, raw, 0, raw.length)

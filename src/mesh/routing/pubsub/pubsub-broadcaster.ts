@@ -44,6 +44,7 @@ import {
   writeEvent,
   writeMessage,
 } from '../../replication/writes/pubsub-codec.ts'
+import { Forwarded } from '../forwarding/forwarded-requests.ts'
 import { DOWN } from '../forwarding/refusals.ts'
 import { BroadcasterRegistration } from './broadcaster-registration.ts'
 import { BroadcasterWitnesses, type BroadcasterWitnessesDeps } from './broadcaster-witnesses.ts'
@@ -227,6 +228,12 @@ export class PubsubBroadcaster implements Broadcaster {
     writeMessage(pending ?? this.#writerFor(bytes, isDeferred), args, isShard)
     this.streams.onPublished(session, bytes)
     return isDeferred
+  }
+
+  onReplied({ connection, replyStart }: Session): void {
+    if (!(connection instanceof Forwarded)) return
+    const receipts = this.#deps.log.receiptWriter()
+    if (receipts !== null) connection.addReceipt(receipts, replyStart)
   }
 
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void {

@@ -112,6 +112,7 @@ function publish(call: Call, isShard: boolean): void {
   if (broadcaster === null) channels.hasLocalOnlyMessages = true
   const isDeferred = broadcaster?.publish(session, args, isShard, isLogged) === true
   reply.integer(isShard ? deliverToShard(call, isDeferred) : deliver(call, isDeferred))
+  if (!isLogged) broadcaster?.onReplied(session)
   channels.slow.holdBack(session)
 }
 

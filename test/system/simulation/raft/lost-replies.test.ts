@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import { WAITING_RECEIPT_BYTES_MAX } from '../../../../src/mesh/replication/writes/logged-messages.ts'
 import { newMark } from '../../../../src/mesh/routing/forwarding/forward-frame.ts'
 import { Scene, testIdleAndLoaded } from '../../../simulation/fixtures/raft-scene.ts'
 import { ignoreMessages } from '../../../simulation/harness/data-helpers.ts'
@@ -373,6 +374,49 @@ for (const [name, requests] of Object.entries({
     assertUnknownOutcome(scene, client)
   })
 }
+
+testIdleAndLoaded(
+  'a client that publishes and writes on one connection gets the reply to every write that has run',
+  WITH_STANDBY,
+  (scene) => {
+    const standby = scene.roles[3]!
+    const client = scene.connect(standby)
+    assert.equal(client.call('PUBLISH news registered'), ':0')
+    cutRepliesToStandby(scene)
+    for (const request of ['PUBLISH news 1', 'INCR n', 'SPUBLISH news 2', 'INCR n', 'PUBLISH news 3']) {
+      client.send(request)
+      scene.runFor(3)
+    }
+    crashPrimarySoon(scene)
+    scene.runUntil('the client has all outcomes', () => client.replies.length === 5 || client.state.isClosed)
+    // Only the last request can be in doubt, so a client that resends it repeats no write.
+    assert.deepEqual(client.replies.slice(0, 4), [':0', ':1', ':0', ':2'])
+    assert.equal(scene.call(standby, 'GET n'), '"2"')
+  },
+)
+
+test('a connection that is closed for an unknown outcome gets no error for the writes that it may send again', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const standby = scene.roles[3]!
+  const client = scene.connect(standby)
+  loseWithPrimary(scene, () => client.write(Buffer.from('INCR n\r\nPUBLISH news x\r\nINCR n\r\n')))
+  scene.runUntil('the connection is closed', () => client.state.isClosed)
+  assert.deepEqual(client.replies, [])
+  assert.equal(scene.call(standby, 'GET n'), '(nil)')
+})
+
+test('the receipts of messages take few log entries and little memory while nothing is written', () => {
+  const scene = new Scene(WITH_STANDBY)
+  const { logWriter } = scene.nodeAt(scene.primary).mesh.replication
+  const client = scene.connect(scene.roles[3]!)
+  const indexBefore = logWriter.lastIndex
+  for (let count = 0; count < 3000; count++) {
+    assert.equal(client.call('PUBLISH news x'), ':0')
+    assert.ok(logWriter.soleBatch!.receipts.out.length < 1.01 * WAITING_RECEIPT_BYTES_MAX)
+  }
+  const entryCount = logWriter.lastIndex - indexBefore
+  assert.ok(entryCount > 0 && entryCount < 10, `${entryCount} entries`)
+})
 
 test('deferred writes run exactly once, and in order, at whichever moment the primary dies', () => {
   // A busy primary defers requests by time, which does not pass within a simulated event. These limits defer them by size.
