@@ -129,7 +129,7 @@ export function conformanceWith(oracle: ServerKind, family: string, cases: reado
 
 /** The names come from the reference server, so they also cover the reads that we must not cache. */
 async function nonblockingReadsOf(oracle: Subject): Promise<Set<string>> {
-  const [control] = await controlsOf(oracle)
+  const [control] = (await controlsOf(oracle)).nodes
   const namesIn = async (category: string): Promise<string[]> => {
     const { value } = await control!.call('ACL', 'CAT', category)
     return (value as readonly Reply[]).map((name) => String(name.value).toLowerCase())
@@ -293,31 +293,37 @@ async function transcriptOf(
   }
 }
 
-/** Persistent control connections to each node of a server. Cases cannot change their state. */
-const controls = new WeakMap<Subject, Promise<readonly RespSocket[]>>()
+/** Persistent control connections to a server. Cases cannot change their state. */
+interface Controls {
+  /** One connection per node, because settings must be applied to every node. The first node receives the requests. */
+  readonly nodes: readonly RespSocket[]
+  /** A second connection to the first node, for `settle`. */
+  readonly alternate: RespSocket
+}
 
-function controlsOf(server: Subject): Promise<readonly RespSocket[]> {
-  let known = controls.get(server)
-  if (known === undefined) {
-    known = server.connectAll?.() ?? server.connect().then((one) => [one])
-    controls.set(server, known)
-  }
-  return known
+const controls = new WeakMap<Subject, Promise<Controls>>()
+
+function controlsOf(server: Subject): Promise<Controls> {
+  return controls.getOrInsertComputed(server, async () => ({
+    nodes: await (server.connectAll?.() ?? Promise.all([server.connect()])),
+    alternate: await server.connect(),
+  }))
 }
 
 /** The connections of one case on one server. */
 class Harness {
   private readonly clients = new Map<string, RespSocket>()
   private readonly server: Subject
-  /** One connection per node, because settings must be applied to every node. The first node receives the requests. */
   private readonly nodes: readonly RespSocket[]
+  private readonly alternate: RespSocket
   private readonly control: RespSocket
   private readonly ids = new Map<string, string>()
   private readonly savedConfig: [name: string, value: string][] = []
 
-  private constructor(server: Subject, nodes: readonly RespSocket[]) {
+  private constructor(server: Subject, { alternate, nodes }: Controls) {
     this.server = server
     this.nodes = nodes
+    this.alternate = alternate
     this.control = nodes[0]!
   }
 
@@ -342,6 +348,8 @@ class Harness {
       const client = await server.connect()
       harness.clients.set(name, client)
       if (protocol === 3) await client.call('HELLO', '3')
+      // `settle` holds only for connections that have been accepted, and Deno can serve many requests of others before that.
+      else await client.call('PING')
       if (usesIds) harness.ids.set(`@${name}`, String((await client.call('CLIENT', 'ID')).value))
     }
     return harness
@@ -385,8 +393,8 @@ class Harness {
         if (STREAMING.test(name) && this.nodes.length > 1) await this.settleSubscription()
         replies.push(undefined)
       }
-      // A message travels between nodes separately from the reply to its PUBLISH, and the next step must not overtake it.
-      if (PUBLISHING.test(name) && this.nodes.length > 1) await this.settleSubscription()
+      // A message travels separately from the reply to its PUBLISH, and the next step must not overtake it.
+      if (PUBLISHING.test(name)) await this.settleSubscription()
     }
     return replies
   }
@@ -425,15 +433,16 @@ class Harness {
   /**
    * Waits until the server has read everything sent so far. On loopback, bytes written before a PING are readable no
    * later than the PING. A server reads connections in any order within an event loop iteration and may defer a busy
-   * one to the next, so three round trips suffice. Requests between nodes stay in order, so a reply for a key on
+   * one to the next, so three iterations suffice. The round trips alternate between two connections, because Deno can
+   * serve several of one connection in a single iteration. Requests between nodes stay in order, so a reply for a key on
    * another node proves that earlier requests have arrived there.
    */
   private async settle(): Promise<void> {
     const requests = [['PING'], ...(this.server.remoteKeys ?? []).map((key) => ['EXISTS', key])]
     const bytes = Buffer.concat(requests.map((argv) => encodeRequest(argv)))
-    for (let turn = 0; turn < 3; turn++) {
-      this.control.send(bytes)
-      await this.control.take(requests.length)
+    for (const connection of [this.alternate, this.control, this.alternate]) {
+      connection.send(bytes)
+      await connection.take(requests.length)
     }
   }
 
