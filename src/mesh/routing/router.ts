@@ -417,6 +417,8 @@ export class Router implements RequestRouter {
     this.#park(session, args, EARLIER)
     if (!parking.has(session)) return true
     forwards.order.afterReplies(client, () => {
+      // The client would get no reply, and send the request again.
+      if (forwards.isDisconnecting(client)) return
       this.#caughtUp = session
       parking.releaseOne(session)
       this.#caughtUp = null

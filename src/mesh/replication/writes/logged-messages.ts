@@ -61,8 +61,9 @@ export class LoggedMessages {
   receiptWriter(): ReceiptWriter | null {
     const batch = this.#writer.soleBatch
     // A message that has joined the open batch gets its receipt like any write.
-    if (batch === undefined || this.#writer.hasTouched || !batch.messages.mayAppend) return null
+    if (batch === undefined || this.#writer.hasTouched) return null
     if (batch.receipts.out.length >= WAITING_RECEIPT_BYTES_MAX) {
+      if (!batch.messages.mayAppend) return null
       batch.isRequired = true
       this.#wake()
     }

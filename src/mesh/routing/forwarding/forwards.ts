@@ -286,6 +286,11 @@ export class Forwards {
     return this.#pendingCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
   }
 
+  /** Whether the client's connection is about to be closed, because one of its writes has an unknown outcome. */
+  isDisconnecting(client: number): boolean {
+    return this.#disconnected.has(client)
+  }
+
   /** Whether an in-flight write may modify the slot. */
   isWriting(slot: number): boolean {
     return this.#writeCounts[slot] !== 0 || this.#writeCounts[SLOT_COUNT] !== 0

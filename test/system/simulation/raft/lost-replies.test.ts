@@ -405,6 +405,56 @@ test('a connection that is closed for an unknown outcome gets no error for the w
   assert.equal(scene.call(standby, 'GET n'), '(nil)')
 })
 
+for (const [name, inject] of Object.entries(FAULTS)) {
+  test(`no write of a publisher runs without a reply, at whichever moment the primary ${name}`, () => {
+    const writes = [(key: string) => `RPUSH ${key} x`, (key: string) => `BLMOVE source ${key} LEFT LEFT 0`]
+    for (let round = 0; round < 6; round++) {
+      const scene = new Scene(WITH_STANDBY)
+      const [, ...healthy] = scene.roles
+      scene.call(scene.primary, ['RPUSH', 'source', ...Array<string>(3000).fill('x')])
+      const publishers = healthy.flatMap((number) =>
+        writes.map((write, at) => ({ client: scene.connect(number), key: `list${number}:${at}`, write })),
+      )
+      const { world } = scene.mesh
+      for (let step = 0; step < 200; step++)
+        world.at(world.nowMs + step * (1 + round), () => {
+          for (const { client, key, write } of publishers)
+            if (!client.state.isClosed) client.write(Buffer.from(`PUBLISH news x\r\n${write(key)}\r\n`))
+        })
+      scene.runFor(10 + round / 3)
+      inject(scene)
+      scene.runUntil('the clients have all outcomes', () =>
+        publishers.every(({ client }) => client.state.isClosed || client.replies.length === 400),
+      )
+      scene.runFor(1000)
+      for (const { client, key } of publishers) {
+        const answered = client.replies.filter((reply, at) => at % 2 === 1 && !reply.startsWith('-'))
+        assert.equal(
+          scene.call(healthy[0]!, `LLEN ${key}`),
+          `:${answered.length}`,
+          `${key} in round ${round}`,
+        )
+      }
+    }
+  })
+}
+
+test('a PUBLISH gets a receipt while writes are paused', () => {
+  const scene = new Scene({ ...WITH_STANDBY, limits: { logBytes: 1000 } })
+  const [primary, replica, other, standby] = scene.roles
+  const { addresses, world } = scene.mesh
+  const { replication, roles } = scene.nodeAt(primary).mesh
+  const client = scene.connect(standby!)
+  assert.equal(client.call('PUBLISH news registered'), ':0')
+  for (const number of [replica, other]) world.pause(addresses[number]!)
+  scene.connect(primary).send(['SET', 'large', 'v'.repeat(2000)])
+  scene.runFor(10)
+  const { out } = replication.logWriter.soleBatch!.receipts
+  assert.ok(roles.isWritePaused(0) && out.length === 0)
+  assert.equal(client.call('PUBLISH news x'), ':0')
+  assert.ok(out.length > 0)
+})
+
 test('the receipts of messages take few log entries and little memory while nothing is written', () => {
   const scene = new Scene(WITH_STANDBY)
   const { logWriter } = scene.nodeAt(scene.primary).mesh.replication
