@@ -5,9 +5,14 @@
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { type MeshMember, type MeshProcesses, parseStats } from '../../support/mesh-processes.ts'
 import type { Prng } from '../../support/prng.ts'
+import { pause } from '../soak/workload.ts'
+import type { Task } from './row.ts'
 
 export const VALUE_BYTES = 100
+export const IMBALANCE_PERCENT_MAX = 2
 const READ_FRACTION = 0.7
+const BALANCE_MS = 30_000
+const POLL_INTERVAL_MS = 100
 
 export function keyCountOf(isQuick: boolean): number {
   return isQuick ? 50_000 : 1_000_000
@@ -77,4 +82,17 @@ export async function imbalanceOf(mesh: MeshProcesses): Promise<number> {
   const slotCounts = await statPerNode(mesh, 'mesh_slots_serving')
   const share = SLOT_COUNT / slotCounts.length
   return (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100
+}
+
+/**
+ * Primary roles move after the copies, one shard at a time. If they do not, the KPI reports the imbalance that remains.
+ * Returns how long it has waited.
+ */
+export async function untilBalanced(mesh: MeshProcesses, { log }: Task): Promise<number> {
+  const startMs = performance.now()
+  while (performance.now() - startMs < BALANCE_MS && (await imbalanceOf(mesh)) > IMBALANCE_PERCENT_MAX)
+    await pause(POLL_INTERVAL_MS)
+  const waitedMs = Math.round(performance.now() - startMs)
+  log(`the primary roles moved for ${waitedMs} ms after the copies`)
+  return waitedMs
 }

@@ -8,14 +8,21 @@ import { type MeshMember, MeshProcesses, until } from '../../support/mesh-proces
 import { Prng } from '../../support/prng.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
-import { CacheClient, imbalanceOf, keyCountOf, meshStats, statPerNode, VALUE_BYTES } from './cache-load.ts'
+import {
+  CacheClient,
+  IMBALANCE_PERCENT_MAX,
+  imbalanceOf,
+  keyCountOf,
+  meshStats,
+  statPerNode,
+  untilBalanced,
+  VALUE_BYTES,
+} from './cache-load.ts'
 import type { Kpi, KpiResult, Task } from './row.ts'
 
 const CLIENTS_PER_NODE = 2
 const WARM_UP_MS = 1000
 const MOVE_MS = 300_000
-const BALANCE_MS = 30_000
-const IMBALANCE_PERCENT_MAX = 2
 const POLL_INTERVAL_MS = 500
 const [FAILOVER_MS, LAGGING_MS, GROWTH_MS, HOLDER_MS] = [300, 1500, 1000, 110]
 const FROZEN_MS = 1000
@@ -99,14 +106,6 @@ async function switchPlacement(member: MeshMember, phase: 'sharded' | 'single-pr
   await eventually(`the placement is ${phase}`, isReached, MOVE_MS)
 }
 
-/** Primary roles move after the copies, one shard at a time. If they do not, the KPI reports the imbalance that remains. */
-async function untilBalanced({ mesh, task }: Cache): Promise<void> {
-  const startMs = performance.now()
-  while (performance.now() - startMs < BALANCE_MS && (await imbalanceOf(mesh)) > IMBALANCE_PERCENT_MAX)
-    await pause(POLL_INTERVAL_MS)
-  task.log(`the primary roles moved for ${(performance.now() - startMs).toFixed(0)} ms after the copies`)
-}
-
 async function growth(cache: Cache): Promise<KpiResult> {
   const { mesh } = cache
   const first = [...mesh.members]
@@ -115,7 +114,7 @@ async function growth(cache: Cache): Promise<KpiResult> {
     await cache.settled()
     await switchPlacement(mesh.at(4), 'sharded')
     await cache.settled()
-    await untilBalanced(cache)
+    await untilBalanced(mesh, cache.task)
   })
   const imbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {

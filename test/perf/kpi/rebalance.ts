@@ -11,7 +11,16 @@ import { MeshProcesses, SHARDED_FLAGS } from '../../support/mesh-processes.ts'
 import { Prng } from '../../support/prng.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
-import { CacheClient, imbalanceOf, keyCountOf, meshStats, statPerNode, VALUE_BYTES } from './cache-load.ts'
+import {
+  CacheClient,
+  IMBALANCE_PERCENT_MAX,
+  imbalanceOf,
+  keyCountOf,
+  meshStats,
+  statPerNode,
+  untilBalanced,
+  VALUE_BYTES,
+} from './cache-load.ts'
 import type { Task } from './row.ts'
 
 const CLIENTS = 6
@@ -34,6 +43,8 @@ interface Join {
   readonly before: ClientStats
   readonly during: ClientStats
   readonly keysPerSecond: number
+  /** How long the primary roles moved after the last copy was complete. */
+  readonly balanceMs: number
   /** The largest deviation of a node from an equal share of primary slots, in percent. */
   readonly imbalance: number
   /** The number of slot copies that moved, divided by the minimum possible. */
@@ -68,7 +79,8 @@ async function joinNode(mesh: MeshProcesses): Promise<ReadonlyMap<string, string
   }
 }
 
-async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): Promise<Join> {
+async function measureJoin(task: Task, clientCount: number): Promise<Join> {
+  const { isQuick, log, seed } = task
   const keys = keyCountOf(isQuick)
   const mesh = await MeshProcesses.start(3, SHARDED_FLAGS)
   const clients: CacheClient[] = []
@@ -85,6 +97,7 @@ async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): P
     const joining = joinNode(mesh)
     const during = await measureClients(clients, joining)
     const status = await joining
+    const balanceMs = await untilBalanced(mesh, task)
     const gained = await statPerNode(mesh, 'mesh_rebalance_copies_gained')
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
     for (const client of clients) await client.stop()
@@ -95,6 +108,7 @@ async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): P
       before,
       during,
       keysPerSecond: (Number(status.get('keys')) / Number(status.get('elapsed-ms'))) * 1000,
+      balanceMs,
       imbalance: await imbalanceOf(mesh),
       movedRatio: moved / ((COPIES * SLOT_COUNT) / 4),
     }
@@ -160,9 +174,13 @@ export const rows = [
     target: '<= 2 %, <= 1.15x',
     placements: ['sharded'],
     async measure(task: Task) {
-      const { imbalance, movedRatio } = await joinOf(task)
-      const values = { 'imbalance, %': imbalance, 'moved / minimum': movedRatio }
-      return { values, holds: imbalance <= 2 && movedRatio <= 1.15 }
+      const { balanceMs, imbalance, movedRatio } = await joinOf(task)
+      const values = {
+        'imbalance, %': imbalance,
+        'reached after the copies, ms': balanceMs,
+        'moved / minimum': movedRatio,
+      }
+      return { values, holds: imbalance <= IMBALANCE_PERCENT_MAX && movedRatio <= 1.15 }
     },
   },
 ] as const
