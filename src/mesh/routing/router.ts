@@ -417,7 +417,7 @@ export class Router implements RequestRouter {
     this.#park(session, args, EARLIER)
     if (!parking.has(session)) return true
     forwards.order.afterReplies(client, () => {
-      // The client would get no reply, and send the request again.
+      // Do not run the request if its reply cannot be delivered: the client would resend it after reconnecting.
       if (forwards.isDisconnecting(client)) return
       this.#caughtUp = session
       parking.releaseOne(session)

@@ -32,7 +32,7 @@ export interface Broadcaster {
    * Returns true if the message must wait. The broadcaster then delivers it to the subscribers on this node too.
    */
   publish(session: Session, args: Args, isShard: boolean, isLogged: boolean): boolean
-  /** Called once a PUBLISH that is not part of a write has its reply. */
+  /** Called after the reply to a PUBLISH outside a script or transaction has been written, to record it for a failover. */
   onReplied(session: Session): void
   /** Drops the logged messages of the running request, which is being rolled back. */
   discardDeferred(): void

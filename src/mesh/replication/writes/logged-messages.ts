@@ -7,7 +7,7 @@ import type { OpenBatch } from './open-batch.ts'
 import type { PendingMessagesDeps } from './pending-messages.ts'
 import type { ReceiptWriter } from './receipts.ts'
 
-/** If no write makes an entry, this many bytes of receipts make one. */
+/** Once the waiting receipts reach this size, they are logged in an entry of their own. */
 export const WAITING_RECEIPT_BYTES_MAX = 64 * 1024
 
 export interface BatchSource {

@@ -738,7 +738,7 @@ export class Forwards {
     const peerId = this.#ports.primaryId(item.slot)
     const client = clientOf(item.clientFlags)
     // The error must follow the disconnection, or the client would report it instead of repeating the request.
-    if (this.#disconnected.has(client)) this.order.afterReplies(client, () => this.#fail(item, UNREACHABLE))
+    if (this.isDisconnecting(client)) this.order.afterReplies(client, () => this.#fail(item, UNREACHABLE))
     else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide(item, raw)) this.#add(peerId, item, raw, 0, raw.length)

@@ -19,8 +19,8 @@
  *   8. Each shard is resolved by itself. Requests to different shards have no order, like those to different primaries.
  *   9. If the outcome stays unknown, the reads of a client with writes in flight are refused. Sent again, they could see a
  *      later write.
- *  10. A plain PUBLISH is not in the log, so its outcome is unknown unless it has a receipt. It gets one in the next entry. Otherwise
- *      its connection would be closed with the replies to later writes still behind it, and the client would repeat those.
+ *  10. A plain PUBLISH is not in the log, so its outcome is unknown unless it has a receipt. The receipt is added to the next entry.
+ *      Without it, the connection would be closed before the replies to later writes are sent, and the client would repeat those.
  *
  * EXAMPLE. C forwards INCR a and INCR b in frames 7 and 8. A replicates the first to B, and is killed. B is elected, and has a
  * receipt for frame 7 only. C delivers the reply in it, and sends INCR b to B. Neither client notices the failover.
