@@ -19,6 +19,10 @@ seeded(
   (seed) => fuzz(seed),
 )
 
+seeded('a slow sync counts as progress after a longer sync of another member has ended', [20241], (seed) =>
+  fuzz(seed),
+)
+
 test('these seeds reach every part of the protocol', { skip: process.env.SEED !== undefined }, () => {
   const events = [
     'split',

@@ -17,6 +17,7 @@ import { drawCounterStart } from '../../support/counter-start.ts'
 import { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, SMALL_SYNC_BUFFER_BYTES, slotNumbersOf, type Write } from './invariants.ts'
 import { type CheckedRun, ProgressChecks } from './progress-checks.ts'
+import { SyncProgress } from './sync-progress.ts'
 import { type Images, type Restart, TICK_MS, ToyCluster } from './toy-cluster.ts'
 import type { Delivery } from './toy-network.ts'
 import type { Plan, ToyNode } from './toy-node.ts'
@@ -131,7 +132,7 @@ class FuzzRun implements CheckedRun {
   readonly trace: ((line: string) => void) | undefined
   faultCount = 0
   messageCount = 0
-  longestSyncFrames = 0
+  readonly syncProgress = new SyncProgress()
   readonly #coverage: Coverage
   readonly #faults: Fault[]
   readonly #faultsPerSecond: number
@@ -271,7 +272,7 @@ class FuzzRun implements CheckedRun {
     cluster.onDelivery = (from, to, message) => {
       this.messageCount++
       if (message.type === 'shard' && message.body.type === 'sync')
-        this.longestSyncFrames = Math.max(this.longestSyncFrames, message.body.answered)
+        this.syncProgress.onFrame(to.id, message.header.shardId, message.body.answered, cluster.nowMs)
       this.trace?.(`${cluster.nowMs} ${describeMessage(from, to.self, message)}`)
       const event = rareEventOf(message)
       if (event !== null) this.#count(event)

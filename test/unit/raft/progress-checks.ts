@@ -17,6 +17,7 @@ import type { ShardState } from '../../../src/raft/shard-state.ts'
 import { TIMINGS } from '../../../src/runtime/scheduling/timings.ts'
 import type { Prng } from '../../support/prng.ts'
 import { ALL_SLOT_NUMBERS, type Write } from './invariants.ts'
+import type { SyncProgress } from './sync-progress.ts'
 import type { ToyCluster } from './toy-cluster.ts'
 
 const PROGRESS_MS_MAX = 60_000
@@ -36,8 +37,7 @@ export interface CheckedRun {
   readonly liveIds: readonly NodeId[]
   readonly hasGarbledLinks: boolean
   readonly messageCount: number
-  /** The most frames that any one sync has had answered. */
-  longestSyncFrames: number
+  readonly syncProgress: SyncProgress
   readonly trace: ((line: string) => void) | undefined
   start(id: NodeId): void
   /** Sends the reads and writes of one tick. */
@@ -113,14 +113,10 @@ export class ProgressChecks {
   }
 
   #runWhileSyncsAdvance(what: string, isDone: () => boolean, beforeTick: () => void): void {
-    const { cluster } = this.#run
-    this.#run.longestSyncFrames = 0
-    // A sync that keeps starting over sets no new record, so it does not count as progress.
-    let record = { frames: 0, atMs: cluster.nowMs }
+    const { cluster, syncProgress } = this.#run
+    syncProgress.reset(cluster.nowMs)
     cluster.runUntil(what, isDone, TRANSFER_MS_MAX, () => {
-      const frames = this.#run.longestSyncFrames
-      if (frames > record.frames) record = { frames, atMs: cluster.nowMs }
-      if (cluster.nowMs >= record.atMs + PROGRESS_MS_MAX)
+      if (cluster.nowMs >= syncProgress.advancedMs + PROGRESS_MS_MAX)
         assert.fail(`I7: no sync advances, while waiting until ${what}\n${cluster.describe()}`)
       beforeTick()
     })
