@@ -37,7 +37,7 @@ export const DISK_RULES = {
   'syncs-every-second'(node) {
     const log = logOf(node)
     const requestSync = log.requestSync.bind(log)
-    log.requestSync = () => (log.syncsAlways || !node.mesh.hasCaughtUp ? requestSync() : 0)
+    log.requestSync = () => (log.syncsAlways || !node.mesh.hasCaughtUp ? requestSync() : log.lsn)
   },
 } satisfies Record<string, (node: DataNode) => void>
 

@@ -37,6 +37,8 @@ function search(
     const seed = first + tries * THEMES.length
     const [violation] = run({ ...RUN_OPTIONS, seed, without }).violations
     if (violation === undefined) continue
+    // An exception shows that the mutation has broken something else, and not that the rule is needed.
+    if (violation.startsWith('the run threw')) return [false, `FAILED: at seed ${seed}, ${violation}`]
     const baseline = run({ ...RUN_OPTIONS, seed })
     if (baseline.violations.length > 0) return [false, `FAILED with all rules on: ${formatFailure(baseline)}`]
     return [true, `seed ${seed} (try ${tries + 1}): ${violation.split('\n', 1)[0]!.slice(0, 120)}`]
