@@ -50,7 +50,9 @@ function textFiles(): string[] {
 }
 
 test('git tracks only the listed files and directories at the top level', {
-  skip: !existsSync(path.join(ROOT, '.git')) && 'this copy of the sources is not a git clone',
+  skip:
+    (!existsSync(path.join(ROOT, '.git')) && 'this copy of the sources is not a git clone') ||
+    (git('--version') === undefined && 'git is not installed'),
 }, () => {
   const tracked = git('ls-files', '-z')!
   const names = new Set(tracked.match(/(?<=^|\0)[^/\0]+/g))
