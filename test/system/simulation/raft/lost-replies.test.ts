@@ -405,37 +405,60 @@ test('a connection that is closed for an unknown outcome gets no error for the w
   assert.equal(scene.call(standby, 'GET n'), '(nil)')
 })
 
+/** Clients at all other nodes alternate between PUBLISH and a write. `round` selects their pace, and the moment of the fault. */
+function assertPublishersGetAllReplies(scene: Scene, inject: (scene: Scene) => void, round: number): void {
+  const writes = [(key: string) => `RPUSH ${key} x`, (key: string) => `BLMOVE source ${key} LEFT LEFT 0`]
+  const [, ...healthy] = scene.roles
+  scene.call(scene.primary, ['RPUSH', 'source', ...Array<string>(3000).fill('x')])
+  const publishers = healthy.flatMap((number) =>
+    writes.map((write, at) => ({ client: scene.connect(number), key: `list${number}:${at}`, write })),
+  )
+  const { world } = scene.mesh
+  for (let step = 0; step < 200; step++)
+    world.at(world.nowMs + step * (1 + round), () => {
+      for (const { client, key, write } of publishers)
+        if (!client.state.isClosed) client.write(Buffer.from(`PUBLISH news x\r\n${write(key)}\r\n`))
+    })
+  scene.runFor(10 + round / 3)
+  inject(scene)
+  scene.runUntil('the clients have all outcomes', () =>
+    publishers.every(({ client }) => client.state.isClosed || client.replies.length === 400),
+  )
+  scene.runFor(1000)
+  for (const { client, key } of publishers) {
+    const answered = client.replies.filter((reply, at) => at % 2 === 1 && !reply.startsWith('-'))
+    assert.ok(answered.length > 0, `no write to ${key} succeeded in round ${round}`)
+    assert.equal(scene.call(healthy[0]!, `LLEN ${key}`), `:${answered.length}`, `${key} in round ${round}`)
+  }
+}
+
+/** A client of the standby keeps writing keys that expire, and more of them than fit. Keys without a TTL are not evicted. */
+function sceneWithFullCache(): Scene {
+  const directives = { maxmemory: '2mb', 'maxmemory-policy': 'volatile-lru' }
+  const scene = new Scene({ ...WITH_STANDBY, directives })
+  const client = scene.connect(scene.roles[3]!)
+  const { world } = scene.mesh
+  const value = 'v'.repeat(20_000)
+  for (let step = 0; step < 1000; step++)
+    world.at(world.nowMs + step, () => {
+      if (!client.state.isClosed)
+        client.send(['SET', `cached:${step}`, value, 'PX', `${10 + (step % 50) * 10}`])
+    })
+  scene.runFor(400)
+  const stats = scene.call(scene.primary, 'INFO stats')
+  assert.match(stats, /evicted_keys:[1-9]/)
+  assert.match(stats, /expired_keys:[1-9]/)
+  return scene
+}
+
 for (const [name, inject] of Object.entries(FAULTS)) {
   test(`no write of a publisher runs without a reply, at whichever moment the primary ${name}`, () => {
-    const writes = [(key: string) => `RPUSH ${key} x`, (key: string) => `BLMOVE source ${key} LEFT LEFT 0`]
-    for (let round = 0; round < 6; round++) {
-      const scene = new Scene(WITH_STANDBY)
-      const [, ...healthy] = scene.roles
-      scene.call(scene.primary, ['RPUSH', 'source', ...Array<string>(3000).fill('x')])
-      const publishers = healthy.flatMap((number) =>
-        writes.map((write, at) => ({ client: scene.connect(number), key: `list${number}:${at}`, write })),
-      )
-      const { world } = scene.mesh
-      for (let step = 0; step < 200; step++)
-        world.at(world.nowMs + step * (1 + round), () => {
-          for (const { client, key, write } of publishers)
-            if (!client.state.isClosed) client.write(Buffer.from(`PUBLISH news x\r\n${write(key)}\r\n`))
-        })
-      scene.runFor(10 + round / 3)
-      inject(scene)
-      scene.runUntil('the clients have all outcomes', () =>
-        publishers.every(({ client }) => client.state.isClosed || client.replies.length === 400),
-      )
-      scene.runFor(1000)
-      for (const { client, key } of publishers) {
-        const answered = client.replies.filter((reply, at) => at % 2 === 1 && !reply.startsWith('-'))
-        assert.equal(
-          scene.call(healthy[0]!, `LLEN ${key}`),
-          `:${answered.length}`,
-          `${key} in round ${round}`,
-        )
-      }
-    }
+    for (let round = 0; round < 6; round++)
+      assertPublishersGetAllReplies(new Scene(WITH_STANDBY), inject, round)
+  })
+
+  test(`no write of a publisher runs without a reply when the primary of a full, expiring cache ${name}`, () => {
+    for (let round = 0; round < 6; round++) assertPublishersGetAllReplies(sceneWithFullCache(), inject, round)
   })
 }
 
