@@ -238,9 +238,9 @@ class FaultyWire implements Wire, WireEvents {
     this.#receive(() => this.events?.onOpen())
   }
 
-  onBytes(chunk: Buffer, length = chunk.length): void {
+  onBytes(chunk: Buffer, length = chunk.length, willReadAgain = false): void {
     if (this.#canDeliver()) {
-      this.events?.onBytes(chunk, length)
+      this.events?.onBytes(chunk, length, willReadAgain)
     } else if (!this.#isClosing) {
       const copy = Buffer.from(chunk.subarray(0, length))
       this.#in.push(() => this.events?.onBytes(copy))

@@ -58,8 +58,8 @@ export class Exchange {
   /** Whether new frames may be queued. */
   isAccepting: boolean
   /**
-   * Set while the link handles a chunk of input. What it queues meanwhile, such as an ack, is written right after the chunk. More
-   * input cannot arrive in this event loop iteration, so waiting for its end would only add latency.
+   * Set while the link handles a chunk of input. What it queues meanwhile, such as an ack, is written right after the chunk.
+   * Usually no more input arrives in this event loop iteration, so waiting for its end would only add latency.
    */
   isReading = false
   #hasAnswer = false
@@ -235,11 +235,15 @@ export class Exchange {
     this.context.onOutput(this.#link)
   }
 
-  /** Returns true if the link must write its output now. */
-  endRead(): boolean {
+  /**
+   * Returns true if the link must write its output now. While the wire keeps reading, the output waits for the next flush instead.
+   * Each ack would let a fast sender refill its window, and a large transfer would then keep this node from all other work.
+   */
+  endRead(willReadAgain: boolean): boolean {
     const hasAnswer = this.#hasAnswer
     this.isReading = this.#hasAnswer = false
-    return hasAnswer
+    if (hasAnswer && willReadAgain) this.scheduleFlush()
+    return hasAnswer && !willReadAgain
   }
 
   onFlush(): void {

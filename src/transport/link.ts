@@ -464,8 +464,8 @@ export class Link implements ReceivingLink, WireEvents {
     this.#sendHandshake(this.#handshake.onOpen())
   }
 
-  onBytes(chunk: Buffer, length = chunk.length): void {
-    if (this.state === 'closed') return this.#successor?.onBytes(chunk, length)
+  onBytes(chunk: Buffer, length = chunk.length, willReadAgain = false): void {
+    if (this.state === 'closed') return this.#successor?.onBytes(chunk, length, willReadAgain)
     this.#timeout.lastReceivedAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
     this.context.counters.bytesIn += length
@@ -473,7 +473,8 @@ export class Link implements ReceivingLink, WireEvents {
       return this.#refuse('secret', 'It started TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
     const { inputObserver } = this.context
-    inputObserver.onInputStart()
+    // The observer may flush right after the chunk, which `Exchange.endRead` avoids while the wire keeps reading.
+    if (!willReadAgain) inputObserver.onInputStart()
     try {
       this.#exchange.isReading = true
       if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
@@ -483,9 +484,9 @@ export class Link implements ReceivingLink, WireEvents {
       this.context.onFault(error)
       this.close('fault')
     }
-    const hasAnswer = this.#exchange.endRead()
+    const hasAnswer = this.#exchange.endRead(willReadAgain)
     // First, so that what a flush adds shares the write.
-    inputObserver.onInputEnd()
+    if (!willReadAgain) inputObserver.onInputEnd()
     if (hasAnswer) this.#write()
   }
 

@@ -97,7 +97,8 @@ class TcpWire implements Wire {
   }
 
   onRead(chunk: Buffer, length: number): void {
-    if (!this.#isClosed) this.events?.onBytes(chunk, length)
+    // After a read that fills the buffer, libuv reads the same socket again, up to 32 times.
+    if (!this.#isClosed) this.events?.onBytes(chunk, length, length === readBytes)
   }
 }
 

@@ -41,8 +41,11 @@ export interface Wire {
 export interface WireEvents {
   /** Only for outgoing connections; incoming ones start out open. */
   onOpen(): void
-  /** Delivers the first `length` bytes of `chunk` (default: all). The buffer is valid only during the call. */
-  onBytes(chunk: Buffer, length?: number): void
+  /**
+   * Delivers the first `length` bytes of `chunk` (default: all). The buffer is valid only during the call. `willReadAgain` is true
+   * if the wire reads once more in this event loop iteration, before any other connection gets a turn.
+   */
+  onBytes(chunk: Buffer, length?: number, willReadAgain?: boolean): void
   onDrain(): void
   /** Called exactly once, even after `close`, as the final event. `detail` is a message for the log. */
   onClosed(reason: WireCloseReason, detail?: string): void

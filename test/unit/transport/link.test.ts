@@ -87,6 +87,31 @@ test('each request gets exactly one reply, in any order and at any time', () => 
   assert.equal(b.pool.to('a')!.inboundCount, 0)
 })
 
+test('an answer leaves right after its chunk, but waits for the flush while the wire keeps reading', () => {
+  const world = new TransportHarness()
+  const { pool, verbs: handlers } = world.node('a')
+  handlers.bind('forward', (from, { correlation }) => void from.reply(correlation, [0, 0], body))
+  const peer = new RawPeer(world, 'a')
+  world.run(10)
+  // Like the group commit of a node that has only one source of input.
+  pool.context.inputObserver = { isScheduled: false, onInputStart() {}, onInputEnd: () => pool.flush() }
+  const link = pool.upLink('stranger')!
+  const receive = (correlation: number, willReadAgain: boolean): void => {
+    const frame = peer.frameOf(verbs.forward.number, correlation, [0, 0, 0])
+    link.onBytes(frame, frame.length, willReadAgain)
+  }
+  receive(1, false)
+  assert.equal(link.queuedBytes, 0)
+  receive(2, true)
+  assert.ok(link.queuedBytes > 0)
+  world.run(10)
+  const replies = peer.received.filter(([verb]) => verb === verbs.reply.number)
+  assert.deepEqual(
+    replies.map(([, correlation]) => correlation),
+    [1, 2],
+  )
+})
+
 test('a refusal, an unknown verb and an unbound verb fail the request and keep the link open', () => {
   const { world, a, b, outcomes, request } = pairOf()
   request('unbound')
