@@ -10,6 +10,8 @@ import { show } from '../../support/reply.ts'
 import { Launched } from '../process/launched.ts'
 
 const START_DEADLINE_MS = 120_000
+/** Every process strips the types of all sources, which on busy cores takes long enough for this notice. */
+const SLOW_START_NOTICE = 'hypercache: the nodes have not found each other yet: still trying\n'
 
 test('a mesh that `node src/main.ts` starts serves a write, and a script in the script thread', {
   timeout: 240_000,
@@ -32,5 +34,5 @@ test('a mesh that `node src/main.ts` starts serves a write, and a script in the 
   const endless = writer.call('EVAL', 'while true do end', '0')
   await eventually('the script is killed', async () => show(await killer.call('SCRIPT', 'KILL')) === '+OK')
   assert.match(show(await endless, 200), /Script killed by user/)
-  assert.equal(mesh.stderr, '')
+  assert.equal(mesh.stderr.replace(SLOW_START_NOTICE, ''), '')
 })
