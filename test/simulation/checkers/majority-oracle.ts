@@ -36,6 +36,15 @@ export class MajorityOracle {
     )
   }
 
+  /** Whether every running node knows of a shard in which at least half of the voters are not running. */
+  get hasLostMajority(): boolean {
+    const { up } = this.#mesh
+    const runningIds = up.map(({ mesh }) => mesh.settings.id)
+    const lacksMajority = (ids: readonly string[]): boolean =>
+      ids.length > 0 && 2 * ids.filter((id) => runningIds.includes(id)).length <= ids.length
+    return up.every(({ mesh }) => mesh.roles.lists.all.some(lacksMajority))
+  }
+
   /** Call when the mesh has been stable for a while. Earlier owners no longer matter then. */
   onSettled(): void {
     this.#ownerSets.clear()

@@ -139,7 +139,11 @@ class LostMachines {
     if (rng.chance(0.1)) yield* this.#drainMajority()
     for (let left = this.#pick(0, 1, 1, 1, 2, 3); left > 0; left--) {
       yield* this.#change(this.#pick(...CHANGES))
-      if (left > 1 || rng.chance(0.4)) yield* this.#settle()
+      if (left === 1 && !rng.chance(0.4)) break
+      // A machine that may return with its disk keeps its vote until it is replaced (rule 6 of reconfiguration.ts). So losses add
+      // up although the mesh settles between them, and a mesh that has lost two of four voters must wait for them.
+      if (this.#oracle.hasLostMajority) this.#start([...this.#lost])
+      yield* this.#settle()
     }
     for (let left = this.#pick(1, 1, 2); left > 0; left--) {
       // With only two machines in all, there would be nothing to decide.

@@ -13,6 +13,8 @@ import { checkDisk } from '../../../../src/process/cli/check-disk.ts'
 import { DiskFixture } from '../../../simulation/fixtures/disk-fixture.ts'
 import { runUntil, runUntilStable } from '../../../simulation/harness/data-helpers.ts'
 import { post } from '../../../simulation/harness/operator.ts'
+import { formatFailure } from '../../../simulation/runner/data-report.ts'
+import { runLostMachines } from '../../../simulation/workloads/lost-machines.ts'
 import { withFlippedBit } from '../../../support/simulated-disk.ts'
 
 const RESUME_MS = 20_000
@@ -356,3 +358,13 @@ for (const [appendfsync, withTwo] of [
     scenario.runFor(RESUME_MS)
     assert.match(dryRunForget(scenario), withTwo)
   })
+
+test('a mesh that loses two of four voters, one after the other, resumes when they return', () => {
+  const report = runLostMachines({ seed: 300452699 })
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
+  assert.match(
+    report.faults.join('\n'),
+    /power of n2\n\d+ start n4 n2\n\d+ settled/,
+    'the seed has other faults now',
+  )
+})
