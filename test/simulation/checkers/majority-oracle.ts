@@ -10,6 +10,11 @@ export type Expectation = 'resume' | 'wait' | 'either'
 /** Distinct sets of node ids, keyed by their sorted text. */
 type NodeSets = Map<string, readonly string[]>
 
+/** Returns a predicate that tells whether a majority of a set of voters is present. */
+function majorityAmong(present: readonly string[]): (ids: readonly string[]) => boolean {
+  return (ids) => 2 * ids.filter((id) => present.includes(id)).length > ids.length
+}
+
 export class MajorityOracle {
   readonly #mesh: DataMesh
   /** Every set that a member has seen since the mesh was last settled. */
@@ -39,10 +44,8 @@ export class MajorityOracle {
   /** Whether every running node knows of a shard in which at least half of the voters are not running. */
   get hasLostMajority(): boolean {
     const { up } = this.#mesh
-    const runningIds = up.map(({ mesh }) => mesh.settings.id)
-    const lacksMajority = (ids: readonly string[]): boolean =>
-      ids.length > 0 && 2 * ids.filter((id) => runningIds.includes(id)).length <= ids.length
-    return up.every(({ mesh }) => mesh.roles.lists.all.some(lacksMajority))
+    const hasMajority = majorityAmong(up.map(({ mesh }) => mesh.settings.id))
+    return up.every(({ mesh }) => mesh.roles.lists.all.some((ids) => ids.length > 0 && !hasMajority(ids)))
   }
 
   /** Call when the mesh has been stable for a while. Earlier owners no longer matter then. */
@@ -64,8 +67,6 @@ export class MajorityOracle {
     missingIds: readonly string[],
     leavingIds: readonly string[],
   ): () => Expectation {
-    const majorityAmong = (present: readonly string[]) => (ids: readonly string[]) =>
-      2 * ids.filter((id) => present.includes(id)).length > ids.length
     const hasMajority = majorityAmong(intactIds.filter((id) => !leavingIds.includes(id)))
     const survivors = new Set(this.#mesh.up)
     let expectation = this.#expectationOf(hasMajority, missingIds)
