@@ -1,5 +1,5 @@
 # One node. Build it in the root of the repository:
-#   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.3.0 .
+#   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.4.0 .
 
 ARG BASE=node:26-bookworm-slim
 

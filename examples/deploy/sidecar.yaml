@@ -27,7 +27,7 @@ spec:
             capabilities: { drop: [ALL] }
       initContainers:
         - name: hypercache
-          image: hypercache-mesh:0.3.0
+          image: hypercache-mesh:0.4.0
           # It starts before the application, and stops after it.
           restartPolicy: Always
           # Only this pod can connect, so there is no password. To cache reads too, add --max-staleness.
