@@ -473,7 +473,7 @@ export class Link implements ReceivingLink, WireEvents {
       return this.#refuse('secret', 'It started TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
     const { inputObserver } = this.context
-    // The observer may flush right after the chunk, which `Exchange.endRead` avoids while the wire keeps reading.
+    // The observer may flush right after the chunk, and that would send the acks that `Exchange.endRead` holds back.
     if (!willReadAgain) inputObserver.onInputStart()
     try {
       this.#exchange.isReading = true

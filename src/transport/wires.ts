@@ -43,7 +43,7 @@ export interface WireEvents {
   onOpen(): void
   /**
    * Delivers the first `length` bytes of `chunk` (default: all). The buffer is valid only during the call. `willReadAgain` is true
-   * if the wire reads once more in this event loop iteration, before any other connection gets a turn.
+   * if the wire may read once more in this event loop iteration, before any other connection gets a turn.
    */
   onBytes(chunk: Buffer, length?: number, willReadAgain?: boolean): void
   onDrain(): void

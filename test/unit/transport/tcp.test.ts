@@ -140,6 +140,36 @@ test('many small frames arrive over TCP in order', async () => {
   })
 })
 
+test('a read that fills the buffer announces another read, and a shorter one does not', async (t) => {
+  const fullReadBytes = 256 * 1024
+  // Enough for the kernel to grow its receive buffer beyond one read.
+  const sent = Buffer.alloc(128 * fullReadBytes + 1)
+  const reads: { length: number; willReadAgain: boolean | undefined }[] = []
+  const closed = Promise.withResolvers<unknown>()
+  const wires = new TcpWires()
+  const listening = await wires.listen({
+    hosts: ['127.0.0.1'],
+    port: 0,
+    accept: () => ({
+      onOpen: () => {},
+      onBytes: (chunk, length = chunk.length, willReadAgain) => void reads.push({ length, willReadAgain }),
+      onDrain: () => {},
+      onClosed: closed.resolve,
+    }),
+    refusalFor: () => undefined,
+    mayEnter: () => true,
+  })
+  t.after(() => listening.close())
+
+  net.connect(listening.port, '127.0.0.1').end(sent)
+  await closed.promise
+
+  const receivedBytes = reads.reduce((sum, read) => sum + read.length, 0)
+  assert.equal(receivedBytes, sent.length)
+  for (const { length, willReadAgain } of reads)
+    assert.equal(willReadAgain, length === fullReadBytes, `a read of ${length} bytes`)
+})
+
 test("the exit of a peer's process is detected", async () => {
   const a = await startNode('a')
   const b = await startNode('b')
