@@ -182,6 +182,7 @@ export class Connection implements AccountOwner, PermitWaiter {
   #isReadingPaused = false
   #hasEnded = false
   #isSinkClosed = false
+  #isHandlerClosed = false
   #closeReason: CloseReason = 'client'
   #sinkBytes = 0
   #replyStart = 0
@@ -326,9 +327,13 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   onTick(nowMs: number): void {
     this.#nowMs = nowMs
-    if (this.isClosed) return
-    if (this.handler.isAuthenticated) this.lastAuthenticatedMs = nowMs
     const { limits, stats } = this.#context
+    if (this.isClosed) {
+      // After `closeWithReadyReplies`, the socket waits for the client.
+      if (nowMs - this.outputProgressMs > limits.closeLingerMs) this.#sink.destroy()
+      return
+    }
+    if (this.handler.isAuthenticated) this.lastAuthenticatedMs = nowMs
     this.#checkOutputLimits()
     if (this.isClosing) {
       // Progress on large output is visible only every few megabytes, which can take a slow reader longer than the linger time.
@@ -363,6 +368,8 @@ export class Connection implements AccountOwner, PermitWaiter {
 
   /** Called when the socket has closed. No further events follow. */
   onClosed(reason: CloseReason): void {
+    if (this.#isHandlerClosed) return
+    this.#isHandlerClosed = true
     if (!this.isClosed) this.#closeReason = this.isClosing ? this.#closeReason : reason
     this.isClosed = true
     this.#pauseFlags |= CLOSING
@@ -441,6 +448,20 @@ export class Connection implements AccountOwner, PermitWaiter {
     if (this.isRunning) return
     this.flush()
     this.#updateReading()
+  }
+
+  /**
+   * Sends the replies that are ready, drops the others, and closes the handler before it returns. Not for use during a request.
+   *
+   * The socket is only half-closed. If it were destroyed, the client's next request would cause a TCP reset. The client would lose
+   * the replies that it has not read yet, and might send those requests again.
+   */
+  closeWithReadyReplies(): void {
+    this.closeAfterFlush('error')
+    this.flush()
+    if (this.isClosed) return
+    if (!this.#isSinkClosed) this.#sink.close()
+    this.onClosed('error')
   }
 
   /** Closes immediately. `onClosed` follows once the socket has closed. */

@@ -144,6 +144,12 @@ export class SimulatedWires {
   }
 }
 
+/** Closes the connection with a TCP reset, which discards the bytes that have not reached the other end. */
+export function resetWire(wire: Wire): void {
+  if (wire instanceof Endpoint) wire.dropUnsent()
+  wire.close()
+}
+
 /** One end of a connection. */
 class Endpoint implements Wire {
   readonly wires: SimulatedWires

@@ -90,6 +90,9 @@ export class ClientConnection implements SessionConnection {
   closeAfterFlush(): void {
     this.connection.closeAfterFlush()
   }
+  closeWithReadyReplies(): void {
+    this.connection.closeWithReadyReplies()
+  }
   destroy(reason: string): void {
     this.connection.destroy(reason as Reason)
   }

@@ -19,6 +19,7 @@ const NULL_CONNECTION: SessionConnection = {
   sendShared() {},
   replaceReplies() {},
   closeAfterFlush() {},
+  closeWithReadyReplies() {},
   destroy() {},
   setListening() {},
   isReplying: false,

@@ -60,6 +60,8 @@ export interface SessionConnection {
   /** Replaces replies held behind a placeholder, identified by their distances from it in ascending order. */
   replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void
   closeAfterFlush(): void
+  /** Like `closeAfterFlush`, but does not wait for pending replies, and ends the session at once. */
+  closeWithReadyReplies(): void
   destroy(reason: string): void
   /** Marks the client as receiving push messages, which applies the pubsub output limits and disables the idle timeout. */
   setListening(isListening: boolean): void

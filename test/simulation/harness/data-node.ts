@@ -28,7 +28,7 @@ import { CIPHERS, SALT_BYTES, sealDatagram } from '../../../src/transport/sealed
 import { SeedNames } from '../../../src/transport/seed-names.ts'
 import type { Wire, WireEvents } from '../../../src/transport/wires.ts'
 import type { BlockProcess, SimulatedDisk } from '../../support/simulated-disk.ts'
-import type { SimulatedWires } from '../../support/simulated-wires.ts'
+import { resetWire, type SimulatedWires } from '../../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../../support/simulated-world.ts'
 
 export const PEERS_PORT = 'bus'
@@ -363,7 +363,8 @@ function sinkOf(wire: Wire, remote: string): Sink {
     pauseReading: () => wire.pause(),
     resumeReading: () => wire.resume(),
     close: () => wire.close(),
-    destroy: () => wire.close(),
+    // A destroyed socket resets the connection as soon as the client sends anything, so assume the worst.
+    destroy: () => resetWire(wire),
   }
 }
 

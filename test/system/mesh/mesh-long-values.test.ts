@@ -8,6 +8,7 @@ import test from 'node:test'
 import { MeshProcesses, until } from '../../support/mesh-processes.ts'
 import { encodeRequest } from '../../support/reply.ts'
 import type { RespSocket } from '../../support/resp-socket.ts'
+import { primariesOf } from './primaries.ts'
 
 const LENGTH = 72 * 1024 * 1024
 const PATIENCE_MS = 60_000
@@ -84,6 +85,26 @@ test('a value longer than an ordinary frame is replicated, read at any node, ext
     assert.equal((await back.call('GETRANGE', 'long:2', String(LENGTH), '-1')).value, 'tail')
     for (const { name, server } of mesh.members)
       assert.doesNotMatch(server.output, /unexpected|unhandled/i, name)
+  } finally {
+    await mesh.kill()
+  }
+})
+
+test('other clients of a replica get no errors while it forwards a long value', {
+  timeout: 150_000,
+}, async () => {
+  const mesh = await MeshProcesses.start(3, FLAGS)
+  try {
+    const [primary] = await primariesOf(mesh.at(0), ['long'])
+    const replica = mesh.members.find(({ name }) => name !== primary)!
+    const [writer, bystander] = [await replica.connect(), await replica.connect()]
+    let isWritten = false
+    const writing = written(writer, 'long', longValue()).finally(() => (isWritten = true))
+    for (let count = 1; !isWritten; count++) {
+      bystander.command('INCR', 'counter')
+      assert.equal((await bystander.next(PATIENCE_MS)).value, String(count))
+    }
+    assert.equal(await writing, 'OK')
   } finally {
     await mesh.kill()
   }

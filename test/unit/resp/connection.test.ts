@@ -518,6 +518,25 @@ test('a slow reader of a large reply gets the usual output timeout after QUIT', 
   assert.equal(sink.end, 'destroyed')
 })
 
+test('closing with the ready replies ends the session at once, and the socket after the linger time', () => {
+  const { join, limits } = createHarness()
+  const { sink, connection, closed, places, say, received } = join()
+  say('LATE\r\nLATE\r\nPING\r\nBLOCK\r\n')
+  connection.hold()
+  connection.fillReply(places[0]!, Buffer.from(':1\r\n'))
+  connection.closeWithReadyReplies()
+  assert.deepEqual([received(), closed, sink.end, sink.isPaused], [':1\r\n', ['error'], 'closed', false])
+
+  connection.fillReply(places[1]!, Buffer.from(':2\r\n'))
+  say('PING\r\n')
+  connection.onTick(1000 + limits.closeLingerMs)
+  assert.equal(sink.end, 'closed')
+  connection.onTick(1001 + limits.closeLingerMs)
+  assert.equal(sink.end, 'destroyed')
+  connection.onClosed('client')
+  assert.deepEqual([received(), closed], [':1\r\n', ['error']])
+})
+
 test('the query limit closes a connection without a reply', () => {
   const { join, limits, stats } = createHarness()
   limits.parser.queryBytesMax = 1000

@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import net from 'node:net'
+import { text as readText } from 'node:stream/consumers'
 import test from 'node:test'
+import { promisify } from 'node:util'
 import {
   type Args,
   type Connection,
@@ -203,6 +205,24 @@ test('a client gets a protocol error even if it is still sending', async () => {
   const { server, port } = await listen()
   assert.equal(await handler(port, 'x'.repeat(1 << 20)), '-ERR Protocol error: too big inline request\r\n')
   await server.close()
+})
+
+test('a client that is still sending can read the ready replies of a closed connection', async (t) => {
+  const { server, port } = await listen()
+  t.after(() => server.close())
+  const socket = net.connect(port, '127.0.0.1').pause()
+  const write = promisify<string>(socket.write.bind(socket))
+  const connection = () => [...server.connections.values()][0]
+  await write('PING\r\nSILENCE\r\n')
+  await eventually('both requests have run', () => connection()?.requests === 2)
+
+  connection()!.closeWithReadyReplies()
+  // On a destroyed socket, the first write would cause a reset, and the second would fail.
+  await write('PING\r\n')
+  await write('PING\r\n')
+
+  assert.equal(await readText(socket), '+PONG\r\n')
+  await eventually('the socket is closed', () => server.connections.size === 0)
 })
 
 test('a client that sends and half-closes gets every reply', async () => {

@@ -432,6 +432,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   sendShared(): void {}
   replaceReplies(): void {}
   closeAfterFlush(): void {}
+  closeWithReadyReplies(): void {
+    this.destroy()
+  }
   destroy(): void {
     this.#end(undefined)
   }

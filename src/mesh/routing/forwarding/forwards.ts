@@ -142,8 +142,6 @@ const RETRY_DOUBLINGS_MAX = 4
  */
 const FENCED_TRIES_MAX = 12
 const PERMIT_DOUBLINGS_MAX = 4
-/** More attempts would add load to a node that is overloaded. */
-const OVERLOADED_TRIES_MAX = 2
 /** Frames are pooled because allocating off-heap buffers triggers frequent garbage collections. */
 const POOL_SIZE_MAX = 64
 const POOLED_ITEMS_MAX = 4096
@@ -172,7 +170,6 @@ export class Forwards {
     frames: 0,
     rerouted: 0,
     failed: 0,
-    overloaded: 0,
     /** Requests delayed by backpressure. */
     delayed: 0,
     framesResent: 0,
@@ -662,10 +659,10 @@ export class Forwards {
       if (isLong || isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_RETRIED_REPLY)
       return this.#retryItem(frame, { ...item, tries: { ...item.tries, unresponsiveId: frame.peerId } })
     }
+    // One long value of another client can fill the link, so an overload gets as much time as a failover. Meanwhile the client is
+    // paused, and adds no load.
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded
-    if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#retryItem(frame, item)
-    this.counters.overloaded++
-    this.#fail(item, OVERLOADED_REPLY)
+    this.#retryItem(frame, item, isOverloaded ? OVERLOADED_REPLY : UNREACHABLE)
   }
 
   /** The write must be fenced by now. */
@@ -688,9 +685,7 @@ export class Forwards {
     this.#disconnected.add(client)
     this.order.afterReplies(client, () => {
       this.#disconnected.delete(client)
-      // Flush the replies that are ready before destroying the connection.
-      connection.closeAfterFlush()
-      connection.destroy('error')
+      connection.closeWithReadyReplies()
       fillReply()
     })
   }
@@ -704,19 +699,19 @@ export class Forwards {
     this.#sendLater(item, { ...item.tries, fencedCount }, frame.peerId, request, 0)
   }
 
-  #retryItem(frame: Frame, item: ForwardItem): void {
-    this.retry(item, frame.peerId, frame.body.bytes.subarray(item.start, item.end))
+  #retryItem(frame: Frame, item: ForwardItem, error = UNREACHABLE): void {
+    this.retry(item, frame.peerId, frame.body.bytes.subarray(item.start, item.end), error)
   }
 
   /**
    * Resends a request that had no effect on `triedId` to the slot's current primary, after a delay or as soon as the
-   * primary changes. The bytes are copied.
+   * primary changes. The bytes are copied. The client gets `error` if this was the last attempt.
    */
-  retry(item: ForwardItem, triedId: string, request: Buffer): void {
+  retry(item: ForwardItem, triedId: string, request: Buffer, error = UNREACHABLE): void {
     const nowMs = this.#ports.pausableMs()
     const { count, sinceMs = nowMs } = item.tries
     const countMax = nowMs - sinceMs < RETRY_PERIOD_MS ? TRIES_MAX : TRIES_MIN
-    if (count >= countMax) return this.#fail(item, UNREACHABLE)
+    if (count >= countMax) return this.#fail(item, error)
     this.counters.rerouted++
     // The first delay is skipped if another node appears to be the primary, so the backoff only starts after the
     // second.

@@ -129,20 +129,21 @@ test('retries continue while a busy node pauses the clock, up to a limit', () =>
   assert.equal(attemptsWith({ pausableMs: () => 0 }), 65)
 })
 
-test('a request to an overloaded node is retried twice, and then the client gets -TRYAGAIN', () => {
+test('a request to an overloaded node is retried for three seconds, and then the client gets -TRYAGAIN', () => {
   for (const isWrite of [true, false]) {
     const { requests, forwards, replies, send, wait } = harness()
     send('GET a', isWrite)
-    for (let attempt = 0; attempt < 3; attempt++) {
+    const delaysMs: number[] = []
+    while (replies.length === 0 && requests.length < 100) {
       forwards.flush()
-      requests[attempt]!.callback(SHED)
-      if (attempt < 2) assert.equal(wait(), 40)
+      requests.at(-1)!.callback(SHED)
+      delaysMs.push(wait())
     }
-    assert.ok(wait() < 40)
+    assert.deepEqual(delaysMs.slice(0, -1), [40, 40, 80, 160, 320, 640, 640, 640, 640])
     assert.deepEqual(replies, [
       '-TRYAGAIN too many requests are waiting for the primary of the slot: nothing was run\r\n',
     ])
-    assert.deepEqual([forwards.count, forwards.counters.overloaded], [0, 1])
+    assert.equal(forwards.count, 0)
   }
 })
 

@@ -113,6 +113,9 @@ export class HarnessClient implements SessionConnection {
     this.#pending.replace(placeholder, distances, replies)
   }
   closeAfterFlush(): void {}
+  closeWithReadyReplies(): void {
+    this.disconnect()
+  }
   destroy(): void {
     this.disconnect()
   }

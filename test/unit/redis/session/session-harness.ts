@@ -92,6 +92,9 @@ export class FakeConnection implements SessionConnection {
   closeAfterFlush(): void {
     this.isClosing = true
   }
+  closeWithReadyReplies(): void {
+    this.isClosing = true
+  }
   destroy(reason: string): void {
     this.destroyedBy = reason
   }
