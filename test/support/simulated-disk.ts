@@ -75,6 +75,8 @@ export class SimulatedDisk {
   #storedNames = new Map<string, Inode>()
   #unsyncedNames: DirectoryChange[] = []
   readonly #hanging: (() => void)[] = []
+  /** For each slow call in progress, a function that completes it early. */
+  readonly #slowCalls = new Set<() => void>()
   #fault: DiskFault | undefined
 
   constructor(rng: SimulatedRandom) {
@@ -113,13 +115,15 @@ export class SimulatedDisk {
     if (fault === 'full') this.capacityBytes = this.usedBytes
   }
 
-  /** Ends the fault, restores normal latency and resumes hung calls. */
+  /** Ends the fault, restores normal latency, and completes the calls that are hung or slow. */
   recover(): void {
     if (this.#fault === 'full') this.capacityBytes = CAPACITY_BYTES
     this.#fault = undefined
     this.syncMsMax = SYNC_MS_MAX
     this.hangsAt = undefined
     for (const resume of this.#hanging.splice(0)) resume()
+    for (const complete of this.#slowCalls) complete()
+    this.#slowCalls.clear()
   }
 
   /** `keptShare` is the probability that an unsynced sector survives. */
@@ -148,10 +152,16 @@ export class SimulatedDisk {
     const later = (run: () => void): void => {
       this.onStep?.()
       const slowMs = this.#fault && SLOW_SYNC_MS[this.#fault]
-      after(slowMs ?? this.#rng.between(this.syncMsMax / 10, this.syncMsMax), () => {
+      const finish = (): void => {
         if (this.failure !== undefined) throw this.failure
         run()
         this.onStep?.()
+      }
+      if (slowMs === undefined) return after(this.#rng.between(this.syncMsMax / 10, this.syncMsMax), finish)
+      const completeEarly = (): void => after(0, finish)
+      this.#slowCalls.add(completeEarly)
+      after(slowMs, () => {
+        if (this.#slowCalls.delete(completeEarly)) finish()
       })
     }
     const rename = (change: DirectoryChange): void => {
