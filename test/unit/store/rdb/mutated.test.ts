@@ -37,7 +37,9 @@ function keysIn(file: Buffer, checksValues = true): DumpedKey[] | RdbError {
   ]
   for (let record = reader.next(input); ; record = reader.next(input)) {
     if (record instanceof RdbError) return record
-    if (record.kind === 'end') return found
+    // As in an import (`checkFile`). A corrupt byte that precedes zeros reads as the end of a file without a checksum.
+    if (record.kind === 'end')
+      return input.position === file.length ? found : new RdbError('corrupt', 'bytes follow the end')
     if (record.kind !== 'key') continue
     const { database, expiryMs, name, payload } = record
     found.push({ database, expiryMs, name, payload })
